@@ -22,8 +22,10 @@ export async function runInImage(
   // With their values: the command `docker` has a DOCKER_HOST of its own.
   const told = Object.entries(process.env).filter(([name]) => TOLD.test(name));
   const terminal = process.stdin.isTTY && process.stdout.isTTY ? ['--tty'] : [];
+  // `none` gives the command its own loopback, so that concurrent runs do not compete for ports.
+  const network = process.env['PGSWARM_RUN_NETWORK'] ?? 'host';
   return await showDocker(daemon, [
-    ...['run', '--rm', '--interactive', ...terminal, '--network', 'host', '--user', '0'],
+    ...['run', '--rm', '--interactive', ...terminal, '--network', network, '--user', '0'],
     ...(await powers(daemon)),
     ...[...folders].flatMap((folder) => ['--volume', `${folder}:${folder}`]),
     // Loop devices, for file systems of the tests' own.
