@@ -27,6 +27,7 @@ import type {
 } from './spec/spec';
 import type { RestoreProgress, RestoreProspect, RestoreWish } from './restore/task';
 import type { TimelineLeft } from './replication/timelines';
+import { type WorkerReport } from './workers';
 
 /**
  * What an instance manager can be asked for, +1 with every task or order that earlier ones do not know: 2 is
@@ -141,6 +142,10 @@ export interface Report {
   readonly isEncrypted?: true;
   /** Why the certificate of the spec is not used; absent: it is, or there is none. */
   readonly certificateProblem?: string;
+  /** When the certificate of `tls.secret` expires (ISO 8601); absent if none is in use. */
+  readonly certificateExpiresAt?: string;
+  /** The enabled background workers; absent in reports of versions before 0.3.0. */
+  readonly workers?: readonly WorkerReport[];
   /** Room in the data volume, running or not; null until it was seen. */
   readonly dataVolume: VolumeSpace | null;
   /** Absent: it does not copy off site. */

@@ -25,6 +25,8 @@ export type PartsReport = Pick<
   | 'restored'
   | 'isEncrypted'
   | 'certificateProblem'
+  | 'certificateExpiresAt'
+  | 'workers'
   | 'logicalSlots'
   | 'shared'
 >;

@@ -42,6 +42,10 @@ const ARCHIVE_MOVING: readonly string[] = [
   'behindMs',
 ];
 
+/** These fields change constantly and no change of role depends on them, so they wait for a heartbeat. */
+const isRoutine = (field: string): boolean =>
+  field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
+
 /** What no restore on a copy may delay. */
 const RIVALS: Readonly<Partial<Record<Action['kind'], string>>> = {
   promote: 'the server is to become primary',
@@ -299,7 +303,7 @@ export class Instance {
           ...ARCHIVE_MOVING,
         ];
     const hide = (name: string, value: unknown): unknown =>
-      positions.includes(name) ? undefined : value;
+      positions.includes(name) || isRoutine(name) ? undefined : value;
     return JSON.stringify({ ...picture, postgres }, hide);
   }
 

@@ -55,12 +55,14 @@ import {
   readMarks,
   readVolume,
 } from './volume/volume';
+import { Supervisor } from './workers/supervisor';
 
 /** Runs until SIGTERM or SIGINT, and then until PostgreSQL has stopped; the process's exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
   const environment = parseEnvironment(variables);
   const { cluster, server } = environment;
   const log = createLog({ component: 'instance', cluster, server });
+  const supervisor = new Supervisor(log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
   const machine = await prepareMachine(environment, keys, await certificate.prepare());
@@ -74,7 +76,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const endpoints = new EndpointDesk(keys.controls.map(deriveEndpointKey), log);
   const base = {
     ...{ environment, keys, machine, certificate },
-    ...{ metrics, ownAddress, endpoints, superusers, log },
+    ...{ metrics, ownAddress, endpoints, superusers, supervisor, log },
   };
   const surroundings = { ...base, ...(await openArchives(base, peers)) };
   const instance = new Instance({
@@ -103,6 +105,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     each.closeAllConnections();
     each.close();
   }
+  supervisor.stop();
   surroundings.archive.close();
   surroundings.backups.close();
   surroundings.remote.close();
@@ -121,6 +124,7 @@ interface Base {
   readonly ownAddress: OwnAddress;
   readonly endpoints: EndpointDesk;
   readonly superusers: SuperuserAccess;
+  readonly supervisor: Supervisor;
   readonly log: Log;
 }
 
@@ -311,6 +315,7 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     postgres,
     others: partsOf({
       ...sharedDataOf(environment, onChange),
+      supervisor: surroundings.supervisor,
       keys: secrets,
       diskSpace: room,
       archive,

@@ -19,8 +19,10 @@ import { type TrialRestores } from './restore/trials';
 import { type Restoring } from './restore/restoring';
 import { type SharedData } from './shared-storage/shared-data';
 import { type DiskSpaceKeeper } from './volume/disk-space-keeper';
+import { type Supervisor } from './workers/supervisor';
 
 export interface Workers {
+  readonly supervisor: Supervisor;
   readonly keys: ClusterKeys;
   readonly diskSpace: DiskSpaceKeeper;
   readonly archive: Archive;
@@ -56,6 +58,7 @@ export const partsOf = (workers: Workers): readonly InstancePart[] => {
         if (names !== undefined) certificate.follow(names);
       },
     },
+    { report: () => ({ workers: workers.supervisor.report() }) },
     { report: () => ({}), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
     {

@@ -1,0 +1,21 @@
+/** What an instance manager reports about its background workers. */
+
+/** Durations are measured on the instance's monotonic clock when the report is created. */
+export interface WorkerReport {
+  /** Stable name in kebab case, used as a metric label. */
+  readonly name: string;
+  /** Time since the last successful run; null if no run has succeeded since the manager started. */
+  readonly lastSuccessAgeMs: number | null;
+  readonly failure: WorkerFailure | null;
+}
+
+export interface WorkerFailure {
+  /** `WorkerStalled`, the code of an `OperatingError`, or `WorkerFailed`. */
+  readonly reason: string;
+  readonly message: string;
+  /** Time since the first of the consecutive failures, or since a stalled run last made progress. */
+  readonly forMs: number;
+}
+
+export const WORKER_STALLED = 'WorkerStalled';
+export const WORKER_FAILED = 'WorkerFailed';

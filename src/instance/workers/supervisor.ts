@@ -1,0 +1,81 @@
+/** Runs the background workers of an instance manager independently and reports their health. */
+import { createActor, type Actor } from 'xstate';
+import { type Log } from '../../adapters/log';
+import { type WorkerReport } from '../../core/workers';
+import { type Worker } from './worker';
+import { workerMachine } from './worker-machine';
+
+/** Pending workers must not keep the process alive. */
+const clock = {
+  setTimeout: (callback: () => void, ms: number): NodeJS.Timeout =>
+    setTimeout(callback, ms).unref(),
+  clearTimeout: (timer: NodeJS.Timeout): void => clearTimeout(timer),
+};
+
+export class SupervisedWorker {
+  readonly #actor: Actor<typeof workerMachine>;
+
+  constructor(worker: Worker, log: Log) {
+    this.#actor = createActor(workerMachine, { input: { worker, log }, clock }).start();
+  }
+
+  /** Skips the current interval or backoff. During a run, requests one more run after it. */
+  wake(): void {
+    this.#send('WAKE');
+  }
+
+  /** Aborts the current run and discards earlier results, because the configuration has changed. */
+  restart(): void {
+    this.#send('RESTART');
+  }
+
+  stop(): void {
+    this.#send('STOP');
+  }
+
+  /** Returns null while the worker is disabled, unless an earlier run is still hanging. */
+  report(): WorkerReport | null {
+    const snapshot = this.#actor.getSnapshot();
+    const { worker, failure, lastSuccessAtMs } = snapshot.context;
+    if (snapshot.status === 'done') return null;
+    if (worker.isEnabled?.() === false && !snapshot.matches({ running: 'stalled' })) return null;
+    const ageMs = (atMs: number): number => Math.round(performance.now() - atMs);
+    return {
+      name: worker.name,
+      lastSuccessAgeMs: lastSuccessAtMs === null ? null : ageMs(lastSuccessAtMs),
+      failure:
+        failure === null
+          ? null
+          : { reason: failure.reason, message: failure.message, forMs: ageMs(failure.sinceMs) },
+    };
+  }
+
+  #send(type: 'WAKE' | 'RESTART' | 'STOP'): void {
+    if (this.#actor.getSnapshot().status === 'active') this.#actor.send({ type });
+  }
+}
+
+export class Supervisor {
+  readonly #log: Log;
+  readonly #workers: SupervisedWorker[] = [];
+
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  /** The first run starts in a later turn of the event loop, after the caller has been set up. */
+  start(worker: Worker): SupervisedWorker {
+    const supervised = new SupervisedWorker(worker, this.#log);
+    this.#workers.push(supervised);
+    return supervised;
+  }
+
+  /** Aborts all runs without waiting for them, so that a hung worker cannot delay a shutdown. */
+  stop(): void {
+    for (const worker of this.#workers) worker.stop();
+  }
+
+  report(): readonly WorkerReport[] {
+    return this.#workers.flatMap((worker) => worker.report() ?? []);
+  }
+}

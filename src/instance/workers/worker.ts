@@ -1,0 +1,28 @@
+/** The contract between a periodic background task and its supervisor. */
+
+export interface Worker {
+  /** Stable name in kebab case. It appears in logs, conditions and metric labels. */
+  readonly name: string;
+  /** Delay between the end of a successful run and the next run. */
+  readonly intervalMs: number;
+  /** A run that reports no progress for this long is aborted and reported. Default: two minutes. */
+  readonly stallAfterMs?: number;
+  /** Upper limit of the exponential backoff after failures. Default: 30 seconds. */
+  readonly maxBackoffMs?: number;
+  /** Whether the task applies to this server now. A disabled worker neither runs nor fails. */
+  isEnabled?(): boolean;
+  /**
+   * Whether there is work at this interval. A skipped interval does not count as a success, and a
+   * failed run is retried regardless of the result.
+   */
+  isDue?(): boolean;
+  /** Does one bounded pass of the task, and throws if any part of it failed. */
+  run(run: WorkerRun): Promise<void>;
+}
+
+export interface WorkerRun {
+  /** Aborted when the run stalls, or when the worker is restarted or stopped. */
+  readonly signal: AbortSignal;
+  /** Restarts the stall timeout. It is cheap enough to call for every chunk of a transfer. */
+  readonly progress: () => void;
+}
