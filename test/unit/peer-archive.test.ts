@@ -13,6 +13,7 @@ import {
   type BackupsPort,
 } from '../../src/adapters/control/peer-server';
 import { type ArchiveHoldings } from '../../src/core/protocol';
+import { messageOf } from '../../src/core/errors';
 
 const key = Buffer.alloc(32, 1);
 const NO_BACKUPS: BackupsPort = {
@@ -49,6 +50,7 @@ const breaking: ArchivePort = {
 describe('archives of peers', () => {
   let server: Server | null = null;
   let client: PeerClient;
+  let address = '127.0.0.1';
 
   async function peer(archive: ArchivePort, own = key): Promise<void> {
     server = createPeerServer({
@@ -68,7 +70,7 @@ describe('archives of peers', () => {
       key,
       port,
       resolve: (name) =>
-        name === 'pg2' ? Promise.resolve(['127.0.0.1']) : Promise.reject(new Error('ENOTFOUND')),
+        name === 'pg2' ? Promise.resolve([address]) : Promise.reject(new Error('ENOTFOUND')),
     });
   }
 
@@ -84,7 +86,18 @@ describe('archives of peers', () => {
   it('are asked what they hold', async () => {
     await peer(whole);
     expect(await client.holdingsOf('pg2')).to.deep.equal(holdings);
-    expect(await client.holdingsOf('pg3')).to.equal(null);
+    expect(await client.holdingsOf('pg3').catch((error: unknown) => error)).to.include({
+      code: 'PeerUnknown',
+    });
+  });
+
+  it('are found at a new address by a server that cached the old one as primary', async () => {
+    await peer(whole);
+    address = '127.0.0.2';
+    client.prepare(['pg2']);
+    await new Promise(setImmediate);
+    address = '127.0.0.1';
+    expect(await client.holdingsOf('pg2')).to.deep.equal(holdings);
   });
 
   it('give a file under the name that tells its hash', async () => {
@@ -121,6 +134,8 @@ describe('archives of peers', () => {
   it('give nothing to whoever has another key', async () => {
     await peer(whole, Buffer.alloc(32, 2));
     expect(await open()).to.equal('unreachable');
-    expect(await client.holdingsOf('pg2')).to.equal(null);
+    expect(await client.holdingsOf('pg2').catch(messageOf)).to.include(
+      'could not list the archive of pg2',
+    );
   });
 });

@@ -8,6 +8,7 @@ import { type Readable } from 'node:stream';
 import { messageOf, OperatingError } from '../../core/errors';
 import { PEER_PORT } from '../../core/names';
 import { type ArchiveHoldings, type PromiseAnswer, type PromiseRequest } from '../../core/protocol';
+import { answerWithin } from '../time-limit';
 import { askNameServer, type Resolve } from './name-server';
 import {
   ARCHIVE_PATH,
@@ -46,6 +47,8 @@ export interface PeerClientOptions {
 export const PEER_TIMEOUT_MS = 1900;
 /** In good times the names are looked up again after this long. */
 const PREPARED_FOR_MS = 10_000;
+/** Avoids a DNS query for each file of a backup. */
+const RESOLVED_FOR_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;
 /** For a segment of 16 MB over a slow line. */
@@ -71,6 +74,7 @@ export class PeerClient {
   /** By peer: the address that has answered last, or what a later look-up has found. */
   readonly #known = new Map<string, readonly string[]>();
   readonly #preparedAtMs = new Map<string, number>();
+  readonly #resolved = new Map<string, { addresses: readonly string[]; untilMs: number }>();
 
   constructor({ cluster, key, port = PEER_PORT, resolve = resolvePeer }: PeerClientOptions) {
     this.#exchange = new SignedExchange(cluster, key);
@@ -119,17 +123,22 @@ export class PeerClient {
     }
   }
 
-  /** What a peer's archive holds; null when it does not answer, or has none yet. */
+  /** The contents of a peer's archive, or null if it has none yet. Throws if the peer does not answer. */
   async holdingsOf(peer: string): Promise<ArchiveHoldings | null> {
-    const question = { path: ARCHIVE_PATH, body: JSON.stringify({ to: peer }) };
+    const body = JSON.stringify({ to: peer });
+    const question = { path: ARCHIVE_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
+    const causes: string[] = [];
     for (const host of await this.#addressesOf(peer)) {
-      const endpoint = { host, port: this.#port };
-      const answer = await this.#exchange
-        .ask(endpoint, { ...question, timeoutMs: PEER_TIMEOUT_MS })
-        .catch(() => null);
-      if (answer?.status === OK) return JSON.parse(answer.body) as ArchiveHoldings | null;
+      try {
+        const answer = await this.#exchange.ask({ host, port: this.#port }, question);
+        if (answer.status === OK) return JSON.parse(answer.body) as ArchiveHoldings | null;
+        causes.push(`${host} answered with status ${answer.status}`);
+      } catch (error) {
+        causes.push(messageOf(error));
+      }
     }
-    return null;
+    const message = `could not list the archive of ${peer}: ${causes.join('; ')}`;
+    throw new OperatingError('transient', 'PeerUnreachable', message);
   }
 
   /**
@@ -143,7 +152,8 @@ export class PeerClient {
   ): Promise<ArchivedFile | 'absent' | 'unreachable'> {
     const body = JSON.stringify({ ...wanted, to: peer });
     const question = { path: ARCHIVED_FILE_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
-    for (const host of await this.#addressesOf(peer)) {
+    // The caller only needs to know that it must try elsewhere; `holdingsOf` reports the cause.
+    for (const host of await this.#addressesOf(peer).catch(() => [])) {
       const answer = await this.#exchange
         .askForFile({ host, port: this.#port }, question)
         .catch(() => null);
@@ -201,8 +211,17 @@ export class PeerClient {
     );
   }
 
+  /**
+   * A replaced container has a new address. Only a primary keeps `#known` up to date, so transfers
+   * resolve the name themselves. Throws `PeerUnknown` if the peer has no running container.
+   */
   async #addressesOf(peer: string): Promise<readonly string[]> {
-    return this.#known.get(peer) ?? (await this.#lookUp(peer).catch(() => []));
+    const cached = this.#resolved.get(peer);
+    if (cached !== undefined && performance.now() < cached.untilMs) return cached.addresses;
+    const lookUp = this.#lookUp(peer);
+    const addresses = await answerWithin(PEER_TIMEOUT_MS, lookUp, () => unknownPeer(peer));
+    this.#resolved.set(peer, { addresses, untilMs: performance.now() + RESOLVED_FOR_MS });
+    return addresses;
   }
 
   close(): void {

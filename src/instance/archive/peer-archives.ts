@@ -37,12 +37,23 @@ export class PeerArchives {
     }
   }
 
-  /** Asks all of them; one that is silent is believed to have what it had. */
-  async refresh({ systemIdentifier }: Database): Promise<void> {
-    for (const peer of this.#names) {
-      const holdings = await this.#client.holdingsOf(peer);
-      if (holdings?.systemIdentifier === systemIdentifier) this.#holdings.set(peer, holdings);
-    }
+  /**
+   * Lists the archives of all peers, keeping the previous listing of a peer that does not answer.
+   * Returns the errors of running peers. A peer without a container is reported by the operator.
+   */
+  async refresh({ systemIdentifier }: Database): Promise<readonly string[]> {
+    const errors: string[] = [];
+    const refreshOne = async (peer: string): Promise<void> => {
+      try {
+        const holdings = await this.#client.holdingsOf(peer);
+        if (holdings?.systemIdentifier === systemIdentifier) this.#holdings.set(peer, holdings);
+      } catch (error) {
+        const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';
+        if (!isDown) errors.push(messageOf(error));
+      }
+    };
+    await Promise.all(this.#names.map(refreshOne));
+    return errors;
   }
 
   get holdings(): readonly ArchiveHoldings[] {
