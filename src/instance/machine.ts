@@ -20,6 +20,7 @@ export async function prepareMachine(
   const passfiles = [passfile, streamPassfile({ passfile })];
   for (const path of passfiles) await writeDurably(path, passwordLine(keys));
   keys.keepIn(...passfiles);
+  // The manager must start without a usable volume, so that it can report the problem.
   const volume = await statfs(dataVolume).catch(() => ({ blocks: 0, bsize: 0 }));
   return {
     server: environment.server,

@@ -10,6 +10,7 @@
  */
 import { lstat, mkdir, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
+import { ifMissing } from '../files/missing';
 import { readText, syncDirectory, writeDurably } from './durable-files';
 import { messageOf, OperatingError } from '../../core/errors';
 
@@ -36,7 +37,7 @@ export const isTablespaceFolder = (name: string): boolean => FILES.test(name);
 /** Those whose files lie outside of the data directory. */
 export async function linkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
   const folder = join(dataDirectory, LINKS);
-  const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
+  const entries = await readdir(folder, { withFileTypes: true }).catch(ifMissing([]));
   const links = entries.filter((entry) => entry.isSymbolicLink() && /^\d+$/.test(entry.name));
   return await Promise.all(
     links.map(async ({ name }) => ({ oid: name, location: await readlink(join(folder, name)) })),
@@ -214,7 +215,7 @@ async function putOut(dataDirectory: string, { oid, location }: Tablespace): Pro
 
 /** What is in the way belongs to no data directory: it is set aside, not deleted. */
 async function moveFiles(from: string, to: string): Promise<void> {
-  const names = (await readdir(from).catch(() => [])).filter(isTablespaceFolder);
+  const names = (await readdir(from).catch(ifMissing([]))).filter(isTablespaceFolder);
   for (const name of names) {
     const target = join(to, name);
     if ((await kindOf(target)) !== null) {
@@ -232,7 +233,7 @@ async function moveFiles(from: string, to: string): Promise<void> {
 }
 
 async function kindOf(path: string): Promise<'link' | 'directory' | null> {
-  const found = await lstat(path).catch(() => null);
+  const found = await lstat(path).catch(ifMissing(null));
   if (found === null) return null;
   return found.isSymbolicLink() ? 'link' : 'directory';
 }

@@ -12,6 +12,7 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import {
   folderOf,
@@ -142,10 +143,7 @@ export class ArchiveStore {
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
     if (path === undefined) return null;
-    return await stat(path).then(
-      ({ mtimeMs }) => mtimeMs,
-      () => null,
-    );
+    return await stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(null));
   }
 
   /** Another one whenever there are other files. */
@@ -304,6 +302,7 @@ export class ArchiveStore {
     this.#catalogue.remove(stored);
     if (this.#options.isReadOnly === true) return;
     const aside = join(this.directory, CORRUPT, renderStoredFile(stored));
+    // The corruption has been reported, and a read-only volume must still serve its other files.
     await rename(this.#pathOf(stored), aside).catch(() => undefined);
   }
 

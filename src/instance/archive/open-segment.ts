@@ -10,6 +10,7 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { isNeedless, type WalEnd } from '../../core/archive/behind';
 import {
@@ -108,7 +109,7 @@ export class OpenSegment {
     const { store, walDirectory } = this.#options;
     const ready = await readReadyFiles(walDirectory);
     if (ready.some((file) => file.kind === 'segment' && !store.has(file))) return true;
-    const known = await stat(join(openFolder(store.directory), name)).catch(() => null);
+    const known = await stat(join(openFolder(store.directory), name)).catch(ifMissing(null));
     return known !== null && known.size > bytes;
   }
 
@@ -201,7 +202,7 @@ export async function begunSegments(
   store: Pick<ArchiveStore, 'directory' | 'has'>,
 ): Promise<readonly BegunSegment[]> {
   const folder = openFolder(store.directory);
-  const names = await readdir(folder).catch(() => []);
+  const names = await readdir(folder).catch(ifMissing([]));
   const found: BegunSegment[] = [];
   for (const name of names.toSorted()) {
     const file = parseWalFile(name);

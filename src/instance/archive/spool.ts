@@ -28,6 +28,7 @@ export class Spool {
 
   /** Has a file brought; `bring` says whether it has. The answer comes when it is done. */
   async fill(name: string, bring: (path: string) => Promise<boolean>): Promise<boolean> {
+    // A failed prefetch is repeated when PostgreSQL requests the file, and is reported then.
     const bringing = bring(this.pathOf(name)).catch(() => false);
     this.#files.set(name, bringing);
     const isThere = await bringing;

@@ -1,6 +1,7 @@
 /** The files in the data directory that are ours. */
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
 import { type Limits } from '../../core/postgres/limits';
 import { type SyncSet, type Upstream } from '../../core/protocol';
@@ -200,8 +201,5 @@ export async function removeLeftOverLock(directory: string): Promise<void> {
 }
 
 async function exists(path: string): Promise<boolean> {
-  return await access(path).then(
-    () => true,
-    () => false,
-  );
+  return await access(path).then(() => true, ifMissing(false));
 }

@@ -1,6 +1,7 @@
 /** Room on the data volume: looked at before anything is written that could fill it. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { OperatingError } from '../../core/errors';
 
 export interface RoomWanted {
@@ -33,11 +34,11 @@ export async function requireRoom(volume: string, wanted: RoomWanted): Promise<v
  * vanishes meanwhile does not count.
  */
 export async function directoryBytes(path: string): Promise<number> {
-  const entries = await readdir(path, { withFileTypes: true }).catch(() => []);
+  const entries = await readdir(path, { withFileTypes: true }).catch(ifMissing([]));
   let bytes = 0;
   for (const entry of entries) {
     const inner = join(path, entry.name);
-    const found = entry.isDirectory() ? entry : await stat(inner).catch(() => null);
+    const found = entry.isDirectory() ? entry : await stat(inner).catch(ifMissing(null));
     if (found?.isDirectory() === true) bytes += await directoryBytes(inner);
     else if (found !== null && 'size' in found) bytes += found.size;
   }

@@ -11,6 +11,7 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { ifMissing } from '../../adapters/files/missing';
 import {
   readWalBeyond,
   type WalBeyond,
@@ -70,7 +71,7 @@ export async function keepDivergedWal(options: KeepOptions): Promise<Divergence 
 /** The note in the newest folder; null when nothing was ever put aside. */
 export async function newestDivergence(volume: string): Promise<Divergence | null> {
   const folder = divergedFolder(volume);
-  const names = await readdir(folder).catch(() => []);
+  const names = await readdir(folder).catch(ifMissing([]));
   const newest = names
     .filter((name) => name !== UNFINISHED)
     .toSorted()

@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { open, rename, rm, stat, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 
 const PIECE_BYTES = 1024 * 1024;
@@ -17,7 +18,7 @@ const BLOCK_BYTES = 512;
 export async function hasReserve(path: string, bytes: number): Promise<boolean> {
   return await stat(path).then(
     ({ size, blocks }) => size === bytes && blocks * BLOCK_BYTES >= bytes,
-    () => false,
+    ifMissing(false),
   );
 }
 
@@ -52,10 +53,7 @@ export async function giveUpHalf(path: string, bytes: number): Promise<boolean> 
 /** Whether there was anything to give up. */
 export async function giveUpReserve(path: string): Promise<boolean> {
   await rm(unfinishedReserve(path), { force: true });
-  return await rm(path).then(
-    () => true,
-    () => false,
-  );
+  return await rm(path).then(() => true, ifMissing(false));
 }
 
 const unfinishedReserve = (path: string): string => `${path}.new`;
