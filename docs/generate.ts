@@ -11,6 +11,7 @@ import { renderCliReference } from '../src/cli/reference';
 import { clusterMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
 import { renderMetrics } from './metrics-reference';
+import { workerMachine } from '../src/instance/workers/worker-machine';
 
 const ROOT = join(__dirname, '..');
 
@@ -101,7 +102,7 @@ function renderMachines(): string {
   });
   return `# The state machines
 
-Generated from the machines themselves by \`npm run generate\`. Neither knows what to do: they ask
+Generated from the machines themselves by \`npm run generate\`. The first two take their actions from
 \`decide\` (the operator, see [the rules](rules.md)) or \`nextAction\` (the instance manager).
 
 ## The operator’s loop, one per cluster
@@ -111,16 +112,22 @@ ${mermaid(cluster)}
 ## The instance’s life, one per server
 
 ${mermaid(lifecycleMachine)}
+
+## A background worker of the instance manager
+
+A run that makes no progress is aborted and reported, and remains \`running\` until it has settled.
+
+${mermaid(workerMachine)}
 `;
 }
 
 /** Mermaid's state diagram: one arrow per transition to another state, with its guard. */
 function mermaid({ root }: { readonly root: AnyStateNode }): string {
-  const arrows = Object.values(root.states).flatMap((node) =>
+  const arrows = [...Object.values(root.states), root].flatMap((node) =>
     [...[...node.transitions.values()].flat(), ...(node.always ?? [])].flatMap((transition) =>
       (transition.target ?? []).map((target) => {
         const guard = typeof transition.guard === 'string' ? ` [${transition.guard}]` : '';
-        return `  ${node.key} --> ${target.key}: ${labelOf(String(transition.eventType))}${guard}`;
+        return `  ${node === root ? 'anyState' : node.key} --> ${target.key}: ${labelOf(String(transition.eventType))}${guard}`;
       }),
     ),
   );

@@ -27,6 +27,9 @@ report() {
 unset PGSWARM_VOLUME_PROBLEM
 
 if [ "${1:-}" = instance ]; then
+  # Each file operation on a hung volume occupies one of Node's I/O threads. With the default of
+  # four, a hung archive volume would also block the workers that use other volumes.
+  export UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE:-32}
   # On shared storage each server has a folder of its own.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
   if [ ! -d "$data" ]; then

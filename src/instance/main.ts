@@ -1,6 +1,5 @@
 /** The instance manager's composition root. */
 import { randomUUID } from 'node:crypto';
-import { access, constants } from 'node:fs/promises';
 import { type Server } from 'node:http';
 import { join } from 'node:path';
 import { ControlClient } from '../adapters/control/client';
@@ -26,15 +25,14 @@ import { Instance } from './instance';
 import { InstanceMetrics } from './instance-metrics';
 import { LocalPostgres } from './postgres/local-postgres';
 import { prepareMachine } from './machine';
-import { type LocalState, type Remembered } from './local-state';
+import { type LocalState } from './local-state';
 import { perform } from './perform';
 import { partsOf } from './parts';
 import { type InstanceParts } from './ports';
-import { newestDivergence } from './rejoin/kept-wal';
 import { scratchFolder } from './restore/copy';
 import { TrialRestores } from './restore/trials';
 import { Present } from './restore/present';
-import { watchRoles } from './postgres/roles';
+import { rolesWorker } from './postgres/roles';
 import { DeclaredWatch } from './postgres/declared-watch';
 import { LogicalWatch } from './postgres/logical-watch';
 import { ServerCertificate } from './server-certificate';
@@ -47,14 +45,8 @@ import { StrayWatch } from './postgres/stray-watch';
 import { SuperuserAccess } from './postgres/superuser-access';
 import { admitSuperusers } from './postgres/configuration';
 import { Summaries } from './postgres/summaries';
-import {
-  dataDirectory,
-  NO_MARKS,
-  openVolume,
-  spoolFolder,
-  readMarks,
-  readVolume,
-} from './volume/volume';
+import { examineVolume, isRefused, volumeCheck } from './volume/startup';
+import { dataDirectory, spoolFolder } from './volume/volume';
 import { Supervisor } from './workers/supervisor';
 
 /** Runs until SIGTERM or SIGINT, and then until PostgreSQL has stopped; the process's exit code. */
@@ -66,7 +58,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
   const machine = await prepareMachine(environment, keys, await certificate.prepare());
-  const volume = await volumeOf(environment);
+  const { volume, remembered } = await examineVolume(environment, log);
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
   const metrics = new InstanceMetrics(environment);
   const { operators, operatorPort } = environment;
@@ -83,7 +75,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     identity: { cluster, server, bootId: randomUUID() },
     taskId: environment.taskId,
     volume,
-    remembered: await rememberedBy(environment),
+    remembered,
     stopGraceMs: environment.stopGraceMs,
     control: metrics.timed(
       new ControlClient({ cluster, key: keys.controls, operators, operatorPort }),
@@ -99,7 +91,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     servePeers(surroundings, instance),
     await serveHealth(environment.httpPort, () => instance.health(), metrics.exposition, log),
   ];
-  await untilEnded(instance, { volume, environment, log });
+  await untilEnded(instance, volume, base);
   await surroundings.archive.finish();
   for (const each of servers) {
     each.closeAllConnections();
@@ -202,26 +194,17 @@ function servePeers(
 /** Until a signal, or until a volume that was refused can be used: then the entrypoint begins anew. */
 async function untilEnded(
   instance: Instance,
-  { volume, environment, log }: Pick<Base, 'environment' | 'log'> & { volume: VolumeReport },
+  volume: VolumeReport,
+  { environment, supervisor, log }: Base,
 ): Promise<void> {
   const terminate = (signal: NodeJS.Signals): void => {
     log.info('Told to end: stopping PostgreSQL', { signal });
     instance.terminate();
   };
   process.on('SIGTERM', terminate).on('SIGINT', terminate);
-  const mending = isRefused(volume) ? setInterval(() => void lookAgain(), MENDING_POLL_MS) : null;
-  const endsAtMs = environment.sharedFolder === null ? Infinity : performance.now() + REMOUNT_MS;
-  const lookAgain = async (): Promise<void> => {
-    if (!isRefused(await volumeNow(environment))) {
-      log.info('The data volume can be used now: beginning anew, with its lock');
-      instance.terminate();
-    } else if (performance.now() > endsAtMs) {
-      log.info('The shared storage cannot be used here: another container looks for it again');
-      instance.terminate();
-    }
-  };
+  if (isRefused(volume))
+    supervisor.start(volumeCheck(environment, log, () => instance.terminate()));
   await instance.run();
-  if (mending !== null) clearInterval(mending);
   process.off('SIGTERM', terminate).off('SIGINT', terminate);
 }
 
@@ -237,7 +220,7 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     metrics,
     log,
   } = surroundings;
-  const { certificate, endpoints, ownAddress } = surroundings;
+  const { certificate, endpoints, ownAddress, supervisor } = surroundings;
   const directory = dataDirectory(environment.dataVolume);
   const { binDirectory, startTimeoutMs } = environment;
   const postgres = new LocalPostgres({
@@ -258,7 +241,7 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
       onChange();
     },
   });
-  certificate.include(async () => await postgres.reload());
+  certificate.startRenewal(supervisor, async () => await postgres.reload());
   surroundings.superusers.include(async () => {
     await admitSuperusers({ environment, postgres, state });
   });
@@ -281,19 +264,10 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     onChange,
   });
   const summaries = new Summaries({ directory, majorVersion, postgres, log });
-  new ContentsWatch({ state, postgres, address: machine, log });
-  new LimitsWatch({ state, machine, directory, binDirectory, log });
-  watchRoles({ machine, secrets, state, postgres, log });
-  const { secretsDirectory } = environment;
-  new DeclaredWatch({ machine, secrets, secretsDirectory, state, postgres, log });
-  const { cluster } = environment;
-  new LogicalWatch({
-    ...{ cluster, machine, binDirectory, secretsDirectory, state, postgres, log },
-  });
   const strays = new StrayWatch({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.marks.restored;
   // What a restored copy writes may be given up.
-  archive.follow(() => (restored() === null ? walEndOf(postgres.report) : null));
+  archive.startWorkers(supervisor, () => (restored() === null ? walEndOf(postgres.report) : null));
   const missed = (): string | null => state.values.missed;
   const upstream = (): Upstream | null => state.values.upstream;
   const password = (): string => secrets.replication;
@@ -311,11 +285,25 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     volume: environment.dataVolume,
     scratch: scratchFolder(environment.archiveVolume),
   });
+  const { cluster, secretsDirectory } = environment;
+  for (const worker of [
+    room,
+    summaries,
+    strays,
+    restoring,
+    rolesWorker({ machine, secrets, state, postgres }),
+    new ContentsWatch({ state, postgres, address: machine }),
+    new LimitsWatch({ state, machine, directory, binDirectory }),
+    new DeclaredWatch({ machine, secrets, secretsDirectory, state, postgres, log }),
+    new LogicalWatch({ cluster, machine, binDirectory, secretsDirectory, state, postgres, log }),
+  ]) {
+    supervisor.start(worker);
+  }
   return {
     postgres,
     others: partsOf({
-      ...sharedDataOf(environment, onChange),
-      supervisor: surroundings.supervisor,
+      ...sharedDataOf(surroundings, onChange),
+      supervisor,
       keys: secrets,
       diskSpace: room,
       archive,
@@ -359,42 +347,9 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
 
 /** Nothing where the data is on the node's own disk. */
 const sharedDataOf = (
-  { sharedFolder, dataVolume }: InstanceEnvironment,
+  { environment: { sharedFolder, dataVolume }, supervisor }: Base,
   onChange: () => void,
 ): { readonly shared?: SharedData } =>
-  sharedFolder === null ? {} : { shared: new SharedData({ sharedFolder, dataVolume, onChange }) };
-
-/** A volume that is refused is looked at again this often: a person may be mending it. */
-const MENDING_POLL_MS = 3000;
-/** What is mounted on the node after a container was started does not show in it. */
-const REMOUNT_MS = 30_000;
-
-const isRefused = ({ kind }: VolumeReport): boolean => kind === 'foreign' || kind === 'unusable';
-
-/**
- * The entrypoint's problem is over when the volume can be written. Read only: this process may not
- * hold the lock, which only the entrypoint can take.
- */
-async function volumeNow(environment: InstanceEnvironment): Promise<VolumeReport> {
-  const { dataVolume, volumeProblem } = environment;
-  const isWritable = await access(dataVolume, constants.W_OK).then(
-    () => true,
-    () => false,
-  );
-  if (!isWritable) return { kind: 'unusable', detail: volumeProblem ?? 'it cannot be written' };
-  return await readVolume(dataVolume, environment);
-}
-
-/** What earlier boots have written into the volume. */
-async function rememberedBy({ dataVolume }: InstanceEnvironment): Promise<Remembered> {
-  return {
-    marks: await readMarks(dataVolume).catch(() => NO_MARKS),
-    divergence: await newestDivergence(dataVolume).catch(() => null),
-  };
-}
-
-async function volumeOf(environment: InstanceEnvironment): Promise<VolumeReport> {
-  const { volumeProblem, dataVolume } = environment;
-  if (volumeProblem !== null) return { kind: 'unusable', detail: volumeProblem };
-  return await openVolume(dataVolume, environment);
-}
+  sharedFolder === null
+    ? {}
+    : { shared: new SharedData({ sharedFolder, dataVolume, supervisor, onChange }) };

@@ -21,7 +21,7 @@ import { type SharedData } from './shared-storage/shared-data';
 import { type DiskSpaceKeeper } from './volume/disk-space-keeper';
 import { type Supervisor } from './workers/supervisor';
 
-export interface Workers {
+export interface Components {
   readonly supervisor: Supervisor;
   readonly keys: ClusterKeys;
   readonly diskSpace: DiskSpaceKeeper;
@@ -37,20 +37,20 @@ export interface Workers {
   readonly shared?: SharedData;
 }
 
-export const partsOf = (workers: Workers): readonly InstancePart[] => {
+export const partsOf = (components: Components): readonly InstancePart[] => {
   const { diskSpace, archive, backups, remote, trials, restoring, endpoints, certificate } =
-    workers;
+    components;
   return [
-    ...(workers.shared === undefined ? [] : [workers.shared]),
+    ...(components.shared === undefined ? [] : [components.shared]),
     {
       report: () => {
-        const logicalSlots = workers.postgres.rare?.logicalSlots ?? [];
+        const logicalSlots = components.postgres.rare?.logicalSlots ?? [];
         return logicalSlots.length === 0 ? {} : { logicalSlots };
       },
     },
     {
       report: () => ({}),
-      follow: ({ assignment: { settings } }) => workers.keys.use(settings.usesNextKey === true),
+      follow: ({ assignment: { settings } }) => components.keys.use(settings.usesNextKey === true),
     },
     {
       report: () => certificate.report(),
@@ -58,7 +58,7 @@ export const partsOf = (workers: Workers): readonly InstancePart[] => {
         if (names !== undefined) certificate.follow(names);
       },
     },
-    { report: () => ({ workers: workers.supervisor.report() }) },
+    { report: () => ({ workers: components.supervisor.report() }) },
     { report: () => ({}), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
     {

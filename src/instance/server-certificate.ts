@@ -9,6 +9,7 @@ import { CERTIFICATE_FILE } from '../core/names';
 import { type Report } from '../core/protocol';
 import { type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
+import { type SupervisedWorker, type Supervisor } from './workers/supervisor';
 
 const DAY_MS = 24 * 60 * 60_000;
 /** When a third of its time is left. */
@@ -22,12 +23,11 @@ export class ServerCertificate {
   readonly #log: Log;
   #names: readonly string[] = [];
   #writtenAtMs = 0;
-  #isWriting = false;
+  #loadedNames: readonly string[] = [];
+  #expiresAt: string | null = null;
   #isOffered = false;
   #problem: string | null = null;
-  #onChange: () => Promise<void> = async () => {
-    await Promise.resolve();
-  };
+  #worker: SupervisedWorker | null = null;
 
   constructor(
     { cluster, server, memoryDirectory, secretsDirectory }: InstanceEnvironment,
@@ -42,12 +42,12 @@ export class ServerCertificate {
     this.#write = async (names) =>
       (await this.#useOwn(own, directory)) ??
       (await writeCertificate({ cluster, secret, directory, names }));
-    setInterval(() => void this.#renew(), LOOK_EVERY_MS).unref();
   }
 
   /** The first one, for the server's own name; null: this image has no OpenSSL, and there is no TLS. */
   async prepare(): Promise<TlsFiles | null> {
     this.#names = [this.#server];
+    this.#loadedNames = this.#names;
     this.#writtenAtMs = performance.now();
     try {
       const files = await this.#write(this.#names);
@@ -61,10 +61,11 @@ export class ServerCertificate {
     }
   }
 
-  report(): Pick<Report, 'isEncrypted' | 'certificateProblem'> {
+  report(): Pick<Report, 'isEncrypted' | 'certificateProblem' | 'certificateExpiresAt'> {
     return {
       ...(this.#isOffered ? { isEncrypted: true } : {}),
       ...(this.#problem === null ? {} : { certificateProblem: this.#problem }),
+      ...(this.#expiresAt === null ? {} : { certificateExpiresAt: this.#expiresAt }),
     };
   }
 
@@ -73,6 +74,7 @@ export class ServerCertificate {
     try {
       const files = await ownCertificate(file, directory);
       this.#problem = null;
+      this.#expiresAt = files?.expiresAt ?? null;
       return files;
     } catch (error) {
       this.#problem = messageOf(error);
@@ -81,9 +83,14 @@ export class ServerCertificate {
     }
   }
 
-  /** `load`: PostgreSQL is to read it. */
-  include(load: () => Promise<void>): void {
-    this.#onChange = load;
+  /** `reload` tells PostgreSQL to read the renewed certificate. */
+  startRenewal(supervisor: Supervisor, reload: () => Promise<void>): void {
+    this.#worker = supervisor.start({
+      name: 'certificate',
+      intervalMs: LOOK_EVERY_MS,
+      isEnabled: () => this.#isOffered,
+      run: () => this.#renewIfDue(reload),
+    });
   }
 
   /** Under which clients connect to this server. */
@@ -91,22 +98,17 @@ export class ServerCertificate {
     const all = [...new Set([this.#server, ...names])];
     if (all.join() === this.#names.join()) return;
     this.#names = all;
-    void this.#renew(true);
+    this.#worker?.wake();
   }
 
-  async #renew(isWanted = performance.now() - this.#writtenAtMs > RENEW_AFTER_MS): Promise<void> {
-    if (!isWanted || this.#isWriting) return;
-    this.#isWriting = true;
+  async #renewIfDue(reload: () => Promise<void>): Promise<void> {
     const names = this.#names;
-    try {
-      await this.#write(names);
-      this.#writtenAtMs = performance.now();
-      await this.#onChange();
-      this.#log.info('The server has a new certificate', { names });
-    } catch (error) {
-      this.#log.error('The server’s certificate cannot be renewed', { error: messageOf(error) });
-    }
-    this.#isWriting = false;
-    if (names !== this.#names) await this.#renew(true);
+    const isOld = performance.now() - this.#writtenAtMs > RENEW_AFTER_MS;
+    if (!isOld && names === this.#loadedNames) return;
+    await this.#write(names);
+    await reload();
+    this.#writtenAtMs = performance.now();
+    this.#loadedNames = names;
+    this.#log.info('The server has a new certificate', { names });
   }
 }

@@ -6,11 +6,11 @@ import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { type PeerClient } from '../../src/adapters/control/peer-client';
 import { nameHash } from '../../src/core/archive/stored-files';
 import { nameOfSegment } from '../../src/core/archive/wal-files';
+import { messageOf, OperatingError } from '../../src/core/errors';
 import { Archive } from '../../src/instance/archive/archive';
 import { eventually } from '../support/eventually';
 import { archive as ranges } from './archive-world';
@@ -23,7 +23,6 @@ const segment = (number: number): string =>
 describe('the repair of an archive', () => {
   let root: string;
   let archive: Archive;
-  let clock: sinon.SinonFakeTimers;
   const fetched: string[] = [];
 
   /** It has all segments up to the last one. */
@@ -40,7 +39,6 @@ describe('the repair of an archive', () => {
   beforeEach(async () => {
     root = mkdtempSync(join(tmpdir(), 'pgswarm-repair-'));
     for (const folder of ['volume', 'pg_wal', 'spool', 'run']) mkdirSync(join(root, folder));
-    clock = sinon.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     archive = new Archive({
       volume: join(root, 'volume'),
       socket: join(root, 'run/wal'),
@@ -59,7 +57,6 @@ describe('the repair of an archive', () => {
 
   afterEach(() => {
     archive.close();
-    clock.restore();
     rmSync(root, { recursive: true, force: true });
   });
 
@@ -75,7 +72,7 @@ describe('the repair of an archive', () => {
   /** Twice: what is lacking for the first time may be on its way. */
   async function lookAfter(until: () => boolean | Promise<boolean>): Promise<void> {
     await eventually(async () => {
-      clock.tick(10_000);
+      await archive.repair(new AbortController().signal);
       if (!(await until())) throw new Error(stored().join(', '));
     });
   }
@@ -114,6 +111,31 @@ describe('the repair of an archive', () => {
     archive.pause(null);
     await lookAfter(isWhole);
     peer.holdingsOf = holdingsOf;
+  });
+
+  describe('with a second peer that does not answer', () => {
+    const { holdingsOf } = peer;
+    afterEach(() => (peer.holdingsOf = holdingsOf));
+
+    async function repairTwice(code: string): Promise<string | null> {
+      const error = new OperatingError('transient', code, 'pg3 timed out');
+      peer.holdingsOf = (name) => (name === 'pg3' ? Promise.reject(error) : holdingsOf(name));
+      archive.know(['pg3', 'pg2']);
+      archive.keepFrom([]);
+      const repair = (): Promise<string | null> =>
+        archive.repair(new AbortController().signal).then(() => null, messageOf);
+      await repair();
+      return await repair();
+    }
+
+    it('uses the other peer, and reports the unreachable one', async () => {
+      expect(await repairTwice('PeerUnreachable')).to.equal('pg3 timed out');
+      expect(stored()).to.include(segment(0));
+    });
+
+    it('does not report a peer that has no container', async () => {
+      expect(await repairTwice('PeerUnknown')).to.equal(null);
+    });
   });
 
   it('brings nothing back that was thrown away', async () => {

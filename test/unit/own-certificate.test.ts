@@ -42,6 +42,13 @@ describe('a certificate of the user’s own', () => {
     }
   });
 
+  it('expires with the first certificate of its chain that expires', async () => {
+    const daysLeft = async (text: string): Promise<number> =>
+      Math.round((Date.parse((await use(text))!.expiresAt) - Date.now()) / 86_400_000);
+    expect(await daysLeft(one.chain + one.key)).to.equal(10);
+    expect(await daysLeft(one.chain + make('issuer', '3').chain + one.key)).to.equal(3);
+  });
+
   it('is none where there is no secret', async () => {
     expect(await ownCertificate(join(folder, 'nothing'), folder)).to.equal(null);
   });

@@ -2,7 +2,9 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { createLogger } from 'winston';
 import { SharedData } from '../../src/instance/shared-storage/shared-data';
+import { Supervisor } from '../../src/instance/workers/supervisor';
 
 describe('a look at the data on shared storage', () => {
   let folder: string;
@@ -15,11 +17,13 @@ describe('a look at the data on shared storage', () => {
     mkdirSync(join(folder, 'pg2/spool'), { recursive: true });
     writeFileSync(join(folder, 'pg2/spool/00000002.history.repair'), 'from a peer');
     const task = { kind: 'idle', holder: 'pg1' };
+    const supervisor = new Supervisor(createLogger({ silent: true }));
     await new Promise<void>((resolve) => {
       const options = { sharedFolder: folder, dataVolume: join(folder, 'pg2'), onChange: resolve };
-      const data = new SharedData(options);
+      const data = new SharedData({ ...options, supervisor });
       data.follow({ assignment: { task } } as never);
     });
+    supervisor.stop();
     expect(readdirSync(join(folder, 'pg2/spool'))).to.deep.equal(['00000002.history.repair']);
   });
 });

@@ -67,7 +67,10 @@ interface Row {
   readonly table_names: readonly string[];
 }
 
-export async function lookIntoDatabases(address: LocalAddress): Promise<Contents> {
+export async function lookIntoDatabases(
+  address: LocalAddress,
+  onDatabase?: () => void,
+): Promise<Contents> {
   const rows: { readonly database: string; readonly row: Row }[] = [];
   for (const database of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
     const [row] = await query<Row>({ ...address, database: database.name }, DATABASE_CONTENTS, [
@@ -78,6 +81,7 @@ export async function lookIntoDatabases(address: LocalAddress): Promise<Contents
       return [];
     });
     if (row !== undefined) rows.push({ database: database.name, row });
+    onDatabase?.();
   }
   return {
     collations: rows.flatMap(({ database, row }) =>

@@ -6,8 +6,16 @@ import { tlsFiles, type TlsFiles } from './certificates';
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
 
+export interface OwnCertificate extends TlsFiles {
+  /** The earliest expiry in the chain, in ISO 8601. */
+  readonly expiresAt: string;
+}
+
 /** null: there is no such file. Throws what is wrong with it. */
-export async function ownCertificate(file: string, directory: string): Promise<TlsFiles | null> {
+export async function ownCertificate(
+  file: string,
+  directory: string,
+): Promise<OwnCertificate | null> {
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw error;
@@ -24,7 +32,15 @@ export async function ownCertificate(file: string, directory: string): Promise<T
     await writeFile(`${path}.new`, content, { mode: 0o600 });
     await rename(`${path}.new`, path);
   }
-  return files;
+  return { ...files, expiresAt: expiryOf(chain) };
+}
+
+/** Bundles often contain an expired cross-signed root that clients ignore, so those are skipped. */
+function expiryOf(chain: string): string {
+  const endsMs = [...chain.matchAll(BLOCK)]
+    .map(([block]) => Date.parse(new X509Certificate(block).validTo))
+    .filter((endMs, index) => index === 0 || endMs > Date.now());
+  return new Date(Math.min(...endsMs)).toISOString();
 }
 
 function partsOf(text: string): { readonly chain: string; readonly key: string } {

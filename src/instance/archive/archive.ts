@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ArchivedFile } from '../../adapters/control/peer-server';
 import { type PeerClient } from '../../adapters/control/peer-client';
+import { ifMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { timeLimit } from '../../adapters/time-limit';
 import { type BaseBackup } from '../../core/archive/backups';
@@ -53,6 +54,7 @@ import { Repair } from './repair';
 import { Restorer, type RestorerOptions } from './restorer';
 import { ShippedWal } from './shipped-wal';
 import { later, openWalSocket, type WalAnswer, type WalQuestion } from './wal-socket';
+import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
 export interface ArchiveOptions {
   /** Where the archive volume is mounted. */
@@ -91,6 +93,7 @@ interface Parts {
 const UPKEEP_EVERY_MS = 10_000;
 /** Between two looks at the segment in use: PostgreSQL is asked once a second how far it is. */
 const FOLLOW_EVERY_MS = 500;
+const FOLLOW_STALL_MS = 30_000;
 /** A backup that was just taken is no trend. */
 const GROWTH_KNOWN_AFTER_MS = 10 * 60_000;
 /** PostgreSQL's start does not wait longer for its archive. */
@@ -113,15 +116,14 @@ export class Archive implements WalBeside {
   #parts: Parts | null = null;
   #compression: Compression = DEFAULTS.archive.compression;
   #server: Server | null = null;
-  #timer: NodeJS.Timeout | null = null;
-  #isKeepingUp = false;
+  #workers: readonly SupervisedWorker[] = [];
   #isStopping = false;
   readonly #shipped = new ShippedWal();
   #known: { readonly revision: string; readonly segments: Inventory } | null = null;
   #room: VolumeSpace | null = null;
   readonly #growth = new GrowthRate(GROWTH_KNOWN_AFTER_MS);
   #window: WindowReport | null = null;
-  #following: NodeJS.Timeout | null = null;
+  #walEnd: () => WalEnd | null = () => null;
   readonly #withheld = new Set<Withholding>();
   #streamsAlone: NodeJS.Timeout | null = null;
 
@@ -145,22 +147,34 @@ export class Archive implements WalBeside {
       this.#options.socket,
       async (question, gone) => await this.#answer(question, gone),
     );
-    this.#timer = setInterval(() => void this.#keepUp(), UPKEEP_EVERY_MS);
   }
 
   close(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    if (this.#following !== null) clearInterval(this.#following);
     this.#parts?.restorer.rest();
     this.#server?.close();
   }
 
-  /** Copies the segment in use while it grows; null: there is none, or it is not to be archived. */
-  follow(walEnd: () => WalEnd | null): void {
-    this.#following = setInterval(
-      () => void this.#parts?.following.follow(walEnd()),
-      FOLLOW_EVERY_MS,
-    );
+  /** `walEnd` returns the server's position, or null if it has no WAL that should be archived. */
+  startWorkers(supervisor: Supervisor, walEnd: () => WalEnd | null): void {
+    this.#walEnd = walEnd;
+    const isEnabled = (): boolean => this.#parts !== null;
+    const upkeep = { intervalMs: UPKEEP_EVERY_MS, maxBackoffMs: UPKEEP_EVERY_MS, isEnabled };
+    this.#workers = [
+      supervisor.start({ name: 'archive-maintenance', ...upkeep, run: () => this.#inspect() }),
+      supervisor.start({
+        name: 'archive-repair',
+        ...upkeep,
+        run: ({ signal }) => this.repair(signal),
+      }),
+      supervisor.start({
+        name: 'open-segment',
+        intervalMs: FOLLOW_EVERY_MS,
+        maxBackoffMs: FOLLOW_EVERY_MS,
+        stallAfterMs: FOLLOW_STALL_MS,
+        isEnabled,
+        run: async () => await this.#parts?.following.follow(walEnd()),
+      }),
+    ];
   }
 
   /**
@@ -292,7 +306,7 @@ export class Archive implements WalBeside {
       this.#options.log.warn('The archive is not ready yet', { error: messageOf(error) });
     });
     await Promise.race([prepared, pause(PREPARE_MAX_MS, undefined, { ref: false })]);
-    void this.#keepUp();
+    for (const worker of this.#workers) worker.wake();
   }
 
   /**
@@ -361,7 +375,7 @@ export class Archive implements WalBeside {
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#room,
       window: withSegmentInUse(this.#window, following.copied),
-      behindMs: following.behindMs,
+      behindMs: following.measureLagMs(this.#walEnd()),
     };
   }
 
@@ -480,7 +494,8 @@ export class Archive implements WalBeside {
     // Every heartbeat asks for the report.
     const onChange = (): void => undefined;
     const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
-    const following = new Following({ store, archiver, walDirectory, segmentBytes, log });
+    const histories = this.#histories;
+    const following = new Following({ store, archiver, histories, walDirectory, segmentBytes });
     return { database, store, archiver, restorer, following };
   }
 
@@ -503,25 +518,30 @@ export class Archive implements WalBeside {
 
   // ── upkeep ───────────────────────────────────────────────────────────────────────────────
 
-  /** One look at a time; what goes wrong is tried again at the next one. */
-  async #keepUp(): Promise<void> {
+  /** Measures the free space, the recovery window and the backlog. */
+  async #inspect(): Promise<void> {
     const parts = this.#parts;
-    if (parts === null || this.#isKeepingUp) return;
-    this.#isKeepingUp = true;
-    try {
+    if (parts === null) return;
+    await parts.store.open();
+    this.#room = this.#measured(await parts.store.space());
+    await this.#histories.read(parts.store);
+    this.#window = await this.#lookBack(parts);
+    // There is no data directory during a clone or a restore.
+    await parts.archiver.countWaiting().catch(ifMissing(0));
+  }
+
+  /** Fetches files that this archive lacks from the peers. Throws if a running peer is unreachable. */
+  async repair(signal: AbortSignal): Promise<void> {
+    const parts = this.#parts;
+    if (parts === null) return;
+    const errors = await this.#peers.refresh(parts.database);
+    if (!this.isPaused && !parts.archiver.isQuiet) {
       await parts.store.open();
-      this.#room = this.#measured(await parts.store.space());
       await this.#histories.read(parts.store);
-      this.#window = await this.#lookBack(parts);
-      await parts.archiver.countWaiting().catch(() => 0);
-      await this.#peers.refresh(parts.database);
-      if (this.isPaused || parts.archiver.isQuiet) return;
-      await this.#repair.run(parts, this.#inventory(parts), () => this.#room?.freeBytes ?? 0);
-    } catch (error) {
-      this.#options.log.debug('The archive could not be looked after', { error: messageOf(error) });
-    } finally {
-      this.#isKeepingUp = false;
+      await this.#repair.run(parts, this.#inventory(parts), signal);
     }
+    if (errors.length > 0)
+      throw new OperatingError('transient', 'PeerUnreachable', errors.join('; '));
   }
 
   #measured({ totalBytes: sizeBytes, freeBytes }: ArchiveSpace): VolumeSpace {

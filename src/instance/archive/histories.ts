@@ -1,4 +1,5 @@
 /** Timeline histories, this archive's and the peers', and which WAL belongs to what is replayed. */
+import { randomUUID } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
@@ -90,7 +91,9 @@ export class KnownHistories {
     if (this.#readOf === revision) return;
     for (const { file } of store.files()) {
       if (file.kind !== 'history' || file.timeline in this.#own) continue;
-      const path = join(this.#options.spoolDirectory, `${renderWalFile(file)}.read`);
+      // Several workers may read the same file at once.
+      const name = `${renderWalFile(file)}.${randomUUID()}.read`;
+      const path = join(this.#options.spoolDirectory, name);
       try {
         if (await store.get(file, path)) await this.learn(file, path);
       } finally {

@@ -6,10 +6,12 @@ import { timeLimit } from '../../adapters/time-limit';
 import { type Inventory } from '../../core/archive/inventory';
 import { lackingFiles } from '../../core/archive/lacking-files';
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { OperatingError } from '../../core/errors';
 import { type WalVerdict } from '../../core/retention/wal';
 import { type ArchiveStore } from './archive-store';
 import { type KnownHistories } from './histories';
 import { type Database, type PeerArchives } from './peer-archives';
+import { type PeerAnswer } from './restorer';
 
 export interface RepairOptions {
   readonly spoolDirectory: string;
@@ -44,8 +46,11 @@ export class Repair {
     this.#floors = floors;
   }
 
-  /** For some seconds: what is known of the peers must not grow old, and the own WAL goes first. */
-  async run(place: Place, own: Inventory, freeBytes: () => number): Promise<void> {
+  /**
+   * Stops after a few seconds, so that the peers' listings stay fresh and archiving has priority.
+   * Throws if a missing file could not be fetched, after trying the other files.
+   */
+  async run(place: Place, own: Inventory, signal: AbortSignal): Promise<void> {
     const { store, database } = place;
     const { peers, histories } = this.#options;
     const lacking = lackingFiles({
@@ -56,27 +61,38 @@ export class Repair {
       floors: this.#floors ?? [],
     }).filter((file) => !store.has(file) && (file.kind === 'history' || this.#floors !== null));
     const untilMs = performance.now() + REPAIR_MAX_MS;
+    const unavailable: string[] = [];
     for (const file of lacking) {
-      if (performance.now() > untilMs || freeBytes() < FREE_BYTES_MIN) break;
       // Segments that are just being archived here need no repair.
-      const isDue = file.kind === 'history' || this.#lacked.has(renderWalFile(file));
-      if (isDue) await this.#bring(file, place);
+      if (file.kind !== 'history' && !this.#lacked.has(renderWalFile(file))) continue;
+      if (signal.aborted || performance.now() > untilMs) break;
+      if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;
+      const answer = await this.#bring(file, place, timeLimit(FETCH_MAX_MS, signal));
+      if (answer === 'unreachable') unavailable.push(renderWalFile(file));
     }
     this.#lacked = new Set(lacking.map(renderWalFile));
+    const [first] = unavailable;
+    if (first === undefined) return;
+    const message = `could not fetch the missing WAL file ${first} from the archive of another server`;
+    throw new OperatingError('transient', 'PeerUnreachable', message);
   }
 
-  async #bring(file: WalFile, { store, database }: Place): Promise<void> {
+  async #bring(
+    file: WalFile,
+    { store, database }: Place,
+    signal: AbortSignal,
+  ): Promise<PeerAnswer> {
     const { spoolDirectory, peers, histories, log } = this.#options;
     const name = renderWalFile(file);
     const destination = join(spoolDirectory, `${name}.repair`);
-    const signal = timeLimit(FETCH_MAX_MS);
     try {
       const answer = await peers.fetch(file, { database, destination }, signal);
-      if (answer !== 'fetched') return;
+      if (answer !== 'fetched') return answer;
       if ((await store.put(file, destination)) === 'stored') {
         log.info('A file that the archive lacked came from a peer', { file: name });
       }
       await histories.learn(file, destination);
+      return answer;
     } finally {
       await rm(destination, { force: true });
     }

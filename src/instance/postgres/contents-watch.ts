@@ -4,10 +4,9 @@
  */
 import { lookIntoDatabases } from '../../adapters/postgres/contents';
 import { type LocalAddress } from '../../adapters/postgres/local-connection';
-import { type Log } from '../../adapters/log';
-import { messageOf } from '../../core/errors';
 import { type PostgresReport } from '../../core/protocol';
 import { type LocalState } from '../local-state';
+import { type Worker, type WorkerRun } from '../workers/worker';
 
 const POLL_MS = 1000;
 /** There is other work to be done right after a start or a promotion. */
@@ -22,48 +21,41 @@ export interface ContentsWatchOptions {
   readonly state: LocalState;
   readonly postgres: { readonly report: PostgresReport };
   readonly address: LocalAddress;
-  readonly log: Log;
 }
 
-export class ContentsWatch {
+export class ContentsWatch implements Worker {
+  readonly name = 'database-contents';
+  readonly intervalMs = POLL_MS;
+  readonly maxBackoffMs = LOOK_EVERY_MS;
   readonly #options: ContentsWatchOptions;
-  #isLooking = false;
   #role: PostgresReport['state'] = 'stopped';
   #dueAtMs = 0;
-  #trouble = '';
 
   constructor(options: ContentsWatchOptions) {
     this.#options = options;
-    setInterval(() => void this.#look(), POLL_MS).unref();
   }
 
-  async #look(): Promise<void> {
-    const { state, postgres, address, log } = this.#options;
-    const { report } = postgres;
-    const beganAtMs = performance.now();
+  isEnabled(): boolean {
+    const { report } = this.#options.postgres;
     if (report.state !== this.#role) {
       this.#role = report.state;
-      this.#dueAtMs = beganAtMs + SETTLES_MS;
+      this.#dueAtMs = performance.now() + SETTLES_MS;
     }
-    const isOpen =
-      report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
-    if (!isOpen || this.#isLooking || beganAtMs < this.#dueAtMs) return;
-    this.#isLooking = true;
-    try {
-      state.set({ contents: await lookIntoDatabases(address) });
-    } catch (error) {
-      const words = messageOf(error);
-      // A server that is being stopped is no news, and everything else is news once.
-      if (postgres.report.state === report.state && words !== this.#trouble) {
-        this.#trouble = words;
-        log.warn('The databases cannot be looked into', { error: words });
-      }
-    } finally {
-      const nowMs = performance.now();
-      const isWrong = (state.values.contents?.collations.length ?? 0) > 0;
-      const everyMs = isWrong ? REPAIR_LOOK_EVERY_MS : LOOK_EVERY_MS;
-      this.#dueAtMs = nowMs + Math.max(everyMs, SHARE * (nowMs - beganAtMs));
-      this.#isLooking = false;
-    }
+    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+  }
+
+  isDue(): boolean {
+    return performance.now() >= this.#dueAtMs;
+  }
+
+  async run({ progress }: WorkerRun): Promise<void> {
+    const { state, address } = this.#options;
+    const [role, beganAtMs] = [this.#role, performance.now()];
+    const contents = await lookIntoDatabases(address, progress);
+    state.set({ contents });
+    if (role !== this.#role) return;
+    const nowMs = performance.now();
+    const everyMs = contents.collations.length > 0 ? REPAIR_LOOK_EVERY_MS : LOOK_EVERY_MS;
+    this.#dueAtMs = nowMs + Math.max(everyMs, SHARE * (nowMs - beganAtMs));
   }
 }

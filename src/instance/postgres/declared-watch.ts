@@ -2,14 +2,13 @@
  * The roles and databases of the spec, on a primary: made when the spec names new ones, and looked at again,
  * since somebody may change them. Beside everything else: an extension may take long.
  */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { rolePassword } from '../../adapters/keys';
 import { ensureDeclared } from '../../adapters/postgres/declared';
 import { ensureLogins } from '../../adapters/postgres/logins';
+import { readText } from '../../adapters/postgres/durable-files';
 import { type Log } from '../../adapters/log';
-import { messageOf } from '../../core/errors';
 import { type Machine } from '../../core/postgres/settings';
 import { type InstanceSettings } from '../../core/protocol';
 import { passwordFile } from '../../core/names';
@@ -17,6 +16,7 @@ import { type RoleSpec } from '../../core/spec/spec';
 import { type Secrets } from '../cluster-keys';
 import { type LocalState } from '../local-state';
 import { type LocalPostgres } from './local-postgres';
+import { type Worker } from '../workers/worker';
 
 const NEW_EVERY_MS = 500;
 const LOOK_EVERY_MS = 20_000;
@@ -34,34 +34,33 @@ export interface DeclaredWatchOptions {
 export const passwordIn = (secret: string): string =>
   secret.replace(/\r?\n$/, '').normalize('NFKC');
 
-export class DeclaredWatch {
+export class DeclaredWatch implements Worker {
+  readonly name = 'declared-objects';
+  readonly intervalMs = NEW_EVERY_MS;
+  readonly maxBackoffMs = 5000;
+  /** Creating a database or an extension reports no progress. */
+  readonly stallAfterMs = 10 * 60_000;
   readonly #options: DeclaredWatchOptions;
-  #isLooking = false;
-  #lookedAtMs = -Infinity;
+  #dueAtMs = 0;
 
   constructor(options: DeclaredWatchOptions) {
     this.#options = options;
-    setInterval(() => void this.#look(), NEW_EVERY_MS).unref();
   }
 
-  async #look(): Promise<void> {
-    const { state, postgres, log } = this.#options;
-    const settings = state.values.assignment?.settings;
-    // The owner comes first: databases may belong to him.
-    const isPrimary = postgres.report.state === 'primary' && state.values.rolesEnsured !== null;
-    if (this.#isLooking || settings === undefined || !isPrimary) return;
-    const isDue = performance.now() - this.#lookedAtMs >= LOOK_EVERY_MS;
-    if (state.areDeclaredMade && !isDue) return;
-    this.#isLooking = true;
-    try {
-      await this.#make(settings);
-    } catch (error) {
-      // Looked at again in a moment.
-      log.warn('The roles and databases cannot be looked at', { error: messageOf(error) });
-    } finally {
-      this.#isLooking = false;
-      this.#lookedAtMs = performance.now();
-    }
+  /** The owner role must exist first, because it may own declared databases. */
+  isEnabled(): boolean {
+    const { state, postgres } = this.#options;
+    return postgres.report.state === 'primary' && state.values.rolesEnsured !== null;
+  }
+
+  isDue(): boolean {
+    return !this.#options.state.areDeclaredMade || performance.now() >= this.#dueAtMs;
+  }
+
+  async run(): Promise<void> {
+    const settings = this.#options.state.values.assignment?.settings;
+    if (settings !== undefined) await this.#make(settings);
+    this.#dueAtMs = performance.now() + LOOK_EVERY_MS;
   }
 
   async #make(settings: InstanceSettings): Promise<void> {
@@ -97,9 +96,7 @@ export class DeclaredWatch {
       roles
         .filter(({ passwordSecret }) => passwordSecret !== undefined)
         .map(async ({ name }) => {
-          const text = await readFile(join(secretsDirectory, passwordFile(name)), 'utf8').catch(
-            () => '',
-          );
+          const text = (await readText(join(secretsDirectory, passwordFile(name)))) ?? '';
           return [name, passwordIn(text)] as const;
         }),
     );

@@ -2,23 +2,23 @@
  * The publications and subscriptions of the spec, on a primary: made when the spec names new ones, and looked at
  * again, since somebody may change them and publishers come and go. After the databases that they are in.
  */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { type Log } from '../../adapters/log';
+import { readText } from '../../adapters/postgres/durable-files';
 import { ensurePublications } from '../../adapters/postgres/publications';
 import {
   ensureSubscriptions,
   keepPasswords,
   type SubscriptionFound,
 } from '../../adapters/postgres/subscriptions';
-import { messageOf } from '../../core/errors';
 import { subscriptionPasswordFile } from '../../core/names';
 import { type Machine } from '../../core/postgres/settings';
 import { type LogicalReport, type LogicalSettings } from '../../core/protocol';
 import { type LocalState } from '../local-state';
 import { passwordIn } from './declared-watch';
 import { type LocalPostgres } from './local-postgres';
+import { type Worker } from '../workers/worker';
 
 const NEW_EVERY_MS = 500;
 const LOOK_EVERY_MS = 10_000;
@@ -37,55 +37,51 @@ export interface LogicalWatchOptions {
   readonly log: Log;
 }
 
-export class LogicalWatch {
+export class LogicalWatch implements Worker {
+  readonly name = 'logical-replication';
+  readonly intervalMs = NEW_EVERY_MS;
+  readonly maxBackoffMs = LOOK_EVERY_MS;
+  /** Copying the definitions of a publisher's tables reports no progress. */
+  readonly stallAfterMs = 10 * 60_000;
   readonly #options: LogicalWatchOptions;
-  #isLooking = false;
   #dueAtMs = 0;
-  #trouble = '';
   /** Since when each subscription has stood still. */
   #standing: ReadonlyMap<string, number> = new Map();
 
   constructor(options: LogicalWatchOptions) {
     this.#options = options;
-    setInterval(() => void this.#look(), NEW_EVERY_MS).unref();
   }
 
-  async #look(): Promise<void> {
+  isEnabled(): boolean {
     const { state, postgres } = this.#options;
     const { assignment } = state.values;
     const wanted = assignment?.settings.logical;
-    if (this.#isLooking || wanted === undefined) return;
-    const { report } = postgres;
-    if (report.state === 'standby') await this.#prepare(wanted, report.systemIdentifier);
-    // A copy that is only looked at must not touch the slots of the original.
-    if (report.state !== 'primary' || assignment?.task.kind !== 'primary') return;
-    if (!state.areDeclaredMade || (state.isLogicalMade && !this.#isDue)) return;
-    await this.#lookAsPrimary(wanted, report.systemIdentifier);
+    if (wanted === undefined) return false;
+    if (postgres.report.state === 'standby') return true;
+    // A restored copy that has not been accepted must not use the slots of the original.
+    if (postgres.report.state !== 'primary' || assignment?.task.kind !== 'primary') return false;
+    return state.areDeclaredMade && !(state.isLogicalMade && this.#dueAtMs === Infinity);
   }
 
-  get #isDue(): boolean {
-    return performance.now() >= this.#dueAtMs;
+  isDue(): boolean {
+    const { state, postgres } = this.#options;
+    const isOutdated =
+      postgres.report.state === 'standby' ? state.values.logical !== null : !state.isLogicalMade;
+    return isOutdated || performance.now() >= this.#dueAtMs;
   }
 
-  async #lookAsPrimary(wanted: LogicalSettings, systemIdentifier: string): Promise<void> {
-    const { log } = this.#options;
-    this.#isLooking = true;
+  async run(): Promise<void> {
+    const { report } = this.#options.postgres;
+    const wanted = this.#options.state.values.assignment?.settings.logical;
+    if (wanted === undefined) return;
     let pauseMs = LOOK_EVERY_MS;
-    try {
-      const isChanged = await this.#make(wanted, systemIdentifier);
+    if (report.state === 'standby') await this.#prepare(wanted, report.systemIdentifier);
+    if (report.state === 'primary') {
+      const isChanged = await this.#make(wanted, report.systemIdentifier);
       if (isChanged) pauseMs = LOOK_AGAIN_MS;
       else if (this.#isNothingLeft(wanted)) pauseMs = Infinity;
-      this.#trouble = '';
-    } catch (error) {
-      const words = messageOf(error);
-      if (words !== this.#trouble) {
-        this.#trouble = words;
-        log.warn('Publications and subscriptions cannot be looked at', { error: words });
-      }
-    } finally {
-      this.#isLooking = false;
-      this.#dueAtMs = performance.now() + pauseMs;
     }
+    this.#dueAtMs = performance.now() + pauseMs;
   }
 
   /** Most clusters have neither: nothing is looked at then until the spec changes. */
@@ -96,22 +92,15 @@ export class LogicalWatch {
 
   /** A standby may be promoted at any time: it has the passwords. */
   async #prepare(wanted: LogicalSettings, systemIdentifier: string): Promise<void> {
-    const { cluster, machine, state, log } = this.#options;
+    const { cluster, machine, state } = this.#options;
     // What it has seen as primary is old by the time it is one again.
-    if (state.values.logical !== null) {
-      state.set({ logical: null });
-      this.#dueAtMs = 0;
-    }
-    if (!this.#isDue) return;
-    this.#dueAtMs = performance.now() + LOOK_EVERY_MS;
+    if (state.values.logical !== null) state.set({ logical: null });
     const passwords = await this.#passwords(wanted);
     const passwordOf = (secret: string): string | null => passwords.get(secret) ?? null;
     await keepPasswords(
       { cluster, passfile: machine.passfile, systemIdentifier },
       { subscriptions: wanted.subscriptions, passwordOf },
-    ).catch((error: unknown) => {
-      log.warn('The passwords of subscriptions cannot be kept', { error: messageOf(error) });
-    });
+    );
   }
 
   /** Whether anything was changed. */
@@ -159,7 +148,7 @@ export class LogicalWatch {
     const found = await Promise.all(
       [...secrets].map(async (secret) => {
         const path = join(secretsDirectory, subscriptionPasswordFile(secret));
-        return [secret, passwordIn(await readFile(path, 'utf8').catch(() => ''))] as const;
+        return [secret, passwordIn((await readText(path)) ?? '')] as const;
       }),
     );
     return new Map(found.filter(([, password]) => password !== ''));

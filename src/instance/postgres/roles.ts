@@ -2,13 +2,12 @@
 import { deriveEndpointKey, endpointLogin } from '../../adapters/keys';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { ensureRoles } from '../../adapters/postgres/roles';
-import { type Log } from '../../adapters/log';
-import { messageOf } from '../../core/errors';
 import { type Machine } from '../../core/postgres/settings';
 import { settingsOf } from './configuration';
 import { type ClusterKeys } from '../cluster-keys';
 import { type LocalPostgres } from './local-postgres';
 import { type LocalState } from '../local-state';
+import { type Worker } from '../workers/worker';
 
 const LOOK_EVERY_MS = 20_000;
 
@@ -16,15 +15,10 @@ interface Provided {
   readonly machine: Machine;
   readonly secrets: Pick<ClusterKeys, 'controls' | 'owner' | 'replication'>;
   readonly state: LocalState;
-  readonly log: Log;
 }
 
 /** On a connection of its own: rights are given in the database that a new session gets into. */
-export async function provideRoles({
-  machine,
-  secrets,
-  state,
-}: Omit<Provided, 'log'>): Promise<void> {
+export async function provideRoles({ machine, secrets, state }: Provided): Promise<void> {
   const settings = settingsOf(state);
   const { owner, database } = settings;
   const connection = new LocalConnection(machine);
@@ -44,14 +38,13 @@ export async function provideRoles({
   }
 }
 
-export function watchRoles(provided: Provided & { readonly postgres: LocalPostgres }): void {
-  const { state, postgres, log } = provided;
-  const look = async (): Promise<void> => {
-    if (postgres.report.state !== 'primary' || state.values.rolesEnsured === null) return;
-    await provideRoles(provided).catch((error: unknown) => {
-      // Looked at again in a moment.
-      log.warn('The roles cannot be looked at', { error: messageOf(error) });
-    });
+export function rolesWorker(provided: Provided & { readonly postgres: LocalPostgres }): Worker {
+  const { state, postgres } = provided;
+  return {
+    name: 'roles',
+    intervalMs: LOOK_EVERY_MS,
+    maxBackoffMs: LOOK_EVERY_MS,
+    isEnabled: () => postgres.report.state === 'primary' && state.values.rolesEnsured !== null,
+    run: () => provideRoles(provided),
   };
-  setInterval(() => void look(), LOOK_EVERY_MS).unref();
 }

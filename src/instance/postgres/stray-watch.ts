@@ -19,6 +19,7 @@ import { type LocalState } from '../local-state';
 import { lookAt, strayBefore, strayOn, type Followed, type StandbyWal } from '../rejoin/stray';
 import { isStreaming } from './stream-failures';
 import { dataDirectory, markStray, readMarks } from '../volume/volume';
+import { type Worker } from '../workers/worker';
 
 export interface StrayWatchOptions {
   readonly environment: Pick<InstanceEnvironment, 'dataVolume' | 'binDirectory'>;
@@ -41,16 +42,17 @@ const LOOK_EVERY_MS = 1000;
 const COMPARE_EVERY_MS = 60_000;
 const COMPARE_STUCK_EVERY_MS = 5000;
 
-export class StrayWatch {
+export class StrayWatch implements Worker {
+  readonly name = 'wal-verification';
+  readonly intervalMs = LOOK_EVERY_MS;
+  readonly maxBackoffMs = COMPARE_STUCK_EVERY_MS;
   readonly #options: StrayWatchOptions;
   #comparedAtMs = -Infinity;
   #before: { readonly replayedLsn: Lsn; readonly isStreaming: boolean } | null = null;
-  #isBusy = false;
   #unproven: Unproven | null = null;
 
   constructor(options: StrayWatchOptions) {
     this.#options = options;
-    setInterval(() => void this.#look(), LOOK_EVERY_MS).unref();
   }
 
   /** A stream writes over the page that was replayed: it is compared as soon as there is an upstream. */
@@ -62,19 +64,29 @@ export class StrayWatch {
         : { own, page, replayedLsn: null, isStreamedOver: false };
   }
 
-  async #look(): Promise<void> {
+  /** Also tracks the replay position, which must continue while a comparison waits for the upstream. */
+  isEnabled(): boolean {
     const { report } = this.#options.postgres;
     if (report.state === 'standby') this.#noteReplay(report);
-    const isWatched = report.state === 'standby' && report.isWarm !== true;
-    if (this.#isBusy || !isWatched || !this.#isDue(report)) return;
-    this.#isBusy = true;
+    return report.state === 'standby' && report.isWarm !== true;
+  }
+
+  isDue(): boolean {
+    const { report } = this.#options.postgres;
+    return report.state === 'standby' && this.#isDue(report);
+  }
+
+  async run(): Promise<void> {
+    const { postgres, log } = this.#options;
+    const { report } = postgres;
+    if (report.state !== 'standby') return;
+    this.#comparedAtMs = performance.now();
     try {
-      this.#comparedAtMs = performance.now();
       await this.#compare(report);
     } catch (error) {
-      this.#options.log.debug('The WAL is not compared', { error: messageOf(error) });
-    } finally {
-      this.#isBusy = false;
+      if (isStreaming(report)) throw error;
+      // The upstream is probably down, and `ServersReady` already reports the missing stream.
+      log.debug('Could not compare WAL with the upstream', { error: messageOf(error) });
     }
   }
 

@@ -8,6 +8,7 @@ import { messageOf } from '../../core/errors';
 import { renderSummaries, SUMMARIES_FILE } from '../../core/postgres/settings';
 import { isStuck, keepsUp, mayBegin, type Summarizer } from '../../core/postgres/summaries';
 import { type LocalPostgres } from './local-postgres';
+import { type Worker } from '../workers/worker';
 
 export interface SummariesOptions {
   readonly directory: string;
@@ -28,7 +29,9 @@ const STAY_AWAKE_EVERY_MS = 100;
 /** Later another process may have its number. */
 const STAY_AWAKE_MAX_MS = 10_000;
 
-export class Summaries {
+export class Summaries implements Worker {
+  readonly name = 'wal-summaries';
+  readonly intervalMs = WATCH_EVERY_MS;
   readonly #options: SummariesOptions;
   #isPromoting = false;
   #before: Summarizer | null = null;
@@ -36,7 +39,6 @@ export class Summaries {
 
   constructor(options: SummariesOptions) {
     this.#options = options;
-    if (this.#hasSummaries) setInterval(() => void this.#watch(), WATCH_EVERY_MS).unref();
   }
 
   /** While a promotion may come: the summarizer reads what there is, and has little left to read then. */
@@ -93,20 +95,18 @@ export class Summaries {
     return null;
   }
 
-  async #watch(): Promise<void> {
-    const { log, postgres } = this.#options;
-    const { report } = postgres;
-    if (report.state !== 'primary' && (report.state !== 'standby' || report.isWarm)) return;
-    if (this.#isPromoting) return;
-    try {
-      const [before, now] = [this.#before, await this.#look()];
-      this.#before = now;
-      wake(now.pid);
-      if (before !== null && isStuck(before, now)) await this.#leaveOut('it reads no more WAL');
-      else if (!now.isOn && mayBegin(now)) await this.#takeIn();
-    } catch (error) {
-      log.debug('The WAL summarizer cannot be seen', { error: messageOf(error) });
-    }
+  isEnabled(): boolean {
+    if (!this.#hasSummaries || this.#isPromoting) return false;
+    const { report } = this.#options.postgres;
+    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+  }
+
+  async run(): Promise<void> {
+    const [before, now] = [this.#before, await this.#look()];
+    wake(now.pid);
+    if (before !== null && isStuck(before, now)) await this.#leaveOut('it reads no more WAL');
+    else if (!now.isOn && mayBegin(now)) await this.#takeIn();
+    this.#before = now;
   }
 
   async #look(): Promise<Summarizer> {

@@ -23,6 +23,7 @@ import { type Present } from './present';
 import { lookingIntoWal } from './wal-records';
 import { readRestoreNote } from './in-place';
 import { INVALID_DATABASES, OBSERVE_RECOVERY, type RecoveryRow } from './recovery-sql';
+import { type Worker } from '../workers/worker';
 
 export interface RestoringOptions {
   readonly archive: Pick<Archive, 'contents' | 'bring' | 'askedLsn'>;
@@ -44,7 +45,10 @@ export interface RestoringOptions {
 const WATCH_EVERY_MS = 500;
 const QUERY_MAX_MS = 2000;
 
-export class Restoring {
+export class Restoring implements Worker {
+  readonly name = 'restore-progress';
+  readonly intervalMs = WATCH_EVERY_MS;
+  readonly maxBackoffMs = WATCH_EVERY_MS;
   readonly #options: RestoringOptions;
   #asked: string | null = null;
   #prospect: RestoreProspect | null = null;
@@ -54,7 +58,6 @@ export class Restoring {
 
   constructor(options: RestoringOptions) {
     this.#options = options;
-    setInterval(() => void this.#watch(), WATCH_EVERY_MS).unref();
   }
 
   report(): Pick<Report, 'prospect' | 'restored'> {
@@ -149,22 +152,25 @@ export class Restoring {
     return [...(caveat === null ? [] : [caveat]), ...(names === '' ? [] : [words])].join('; ');
   }
 
-  async #watch(): Promise<void> {
+  isEnabled(): boolean {
+    const { postgres, restored } = this.#options;
+    const { report } = postgres;
+    if (restored() === null) return false;
+    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+  }
+
+  async run(): Promise<void> {
     const { postgres, restored, onChange } = this.#options;
     const id = restored();
-    if (id === null || !['primary', 'standby'].includes(postgres.report.state)) return;
-    try {
-      const query = { timeoutMs: QUERY_MAX_MS };
-      const [row] = await postgres.connection.query<RecoveryRow>(OBSERVE_RECOVERY, query);
-      if (row === undefined || restored() !== id) return;
-      const before = JSON.stringify(this.#progress);
-      const state = row.is_recovering ? 'replaying' : 'reached';
-      const remark = state === 'reached' ? await this.#remark() : '';
-      const said = remark === '' ? {} : { remark };
-      this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...said };
-      if (JSON.stringify(this.#progress) !== before) onChange();
-    } catch {
-      // It stops, or is being promoted: what is said of it then comes from elsewhere.
-    }
+    if (id === null) return;
+    const query = { timeoutMs: QUERY_MAX_MS };
+    const [row] = await postgres.connection.query<RecoveryRow>(OBSERVE_RECOVERY, query);
+    if (row === undefined || restored() !== id) return;
+    const before = JSON.stringify(this.#progress);
+    const state = row.is_recovering ? 'replaying' : 'reached';
+    const remark = state === 'reached' ? await this.#remark() : '';
+    const said = remark === '' ? {} : { remark };
+    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...said };
+    if (JSON.stringify(this.#progress) !== before) onChange();
   }
 }

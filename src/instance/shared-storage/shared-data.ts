@@ -8,6 +8,7 @@ import { canClone } from '../backup/copy-files';
 import { type InstancePart, type PartsReport, type Told } from '../instance-part';
 import { dataDirectory, spoolFolder } from '../volume/volume';
 import { bytesIn } from './copy-at-rest';
+import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
 const LOOK_EVERY_MS = 5000;
 /** Counting the bytes of many files takes its time. */
@@ -16,6 +17,7 @@ const MEASURE_EVERY_MS = 10 * 60_000;
 export interface SharedDataOptions {
   readonly sharedFolder: string;
   readonly dataVolume: string;
+  readonly supervisor: Supervisor;
   readonly onChange: () => void;
 }
 
@@ -23,12 +25,19 @@ export class SharedData implements InstancePart {
   readonly #options: SharedDataOptions;
   #seen: SharedReport | null = null;
   #holder: string | null = null;
-  #lookedMs = -Infinity;
   #measuredMs = -Infinity;
-  #isLooking = false;
+  readonly #worker: SupervisedWorker;
 
   constructor(options: SharedDataOptions) {
     this.#options = options;
+    this.#worker = options.supervisor.start({
+      name: 'shared-storage',
+      intervalMs: LOOK_EVERY_MS,
+      maxBackoffMs: LOOK_EVERY_MS,
+      stallAfterMs: MEASURE_EVERY_MS,
+      isEnabled: () => this.#holder !== null,
+      run: () => this.#inspect(),
+    });
   }
 
   report(): Partial<PartsReport> {
@@ -37,20 +46,25 @@ export class SharedData implements InstancePart {
 
   follow({ assignment: { task } }: Told): void {
     const holder = holderIn(task);
-    if (holder !== this.#holder) this.#lookedMs = -Infinity;
+    if (holder === this.#holder) return;
     this.#holder = holder;
     if (holder === null) this.#seen = null;
-    const nowMs = performance.now();
-    if (holder === null || this.#isLooking || nowMs - this.#lookedMs < LOOK_EVERY_MS) return;
-    this.#isLooking = true;
-    this.#lookedMs = nowMs;
-    void this.#look(holder).finally(() => {
-      this.#isLooking = false;
-    });
+    this.#worker.wake();
   }
 
-  async #look(holder: string): Promise<void> {
-    const seen = await this.#see(holder).catch(() => NOTHING);
+  async #inspect(): Promise<void> {
+    const holder = this.#holder;
+    if (holder === null) return;
+    try {
+      this.#record(holder, await this.#see(holder));
+    } catch (error) {
+      this.#measuredMs = -Infinity;
+      this.#record(holder, NOTHING);
+      throw error;
+    }
+  }
+
+  #record(holder: string, seen: SharedReport): void {
     if (holder !== this.#holder) return;
     const isNew = JSON.stringify(seen) !== JSON.stringify(this.#seen);
     this.#seen = seen;

@@ -11,6 +11,7 @@ import { GrowthRate } from './growth-rate';
 import { type LocalPostgres } from '../postgres/local-postgres';
 import { giveUpHalf, giveUpReserve, hasReserve, makeReserve } from './reserve';
 import { dataDirectory, reserveFile } from './volume';
+import { type Worker } from '../workers/worker';
 
 export interface DiskSpaceKeeperOptions {
   /** Where the data volume is mounted. */
@@ -36,25 +37,22 @@ const NEEDED_TO_END_BYTES = 16 * 1024 * 1024;
 /** The reserve is made when there has been room for so long: not in the midst of a failover. */
 const CALM_MS = 15_000;
 
-export class DiskSpaceKeeper {
+export class DiskSpaceKeeper implements Worker {
+  readonly name = 'disk-space';
+  readonly intervalMs = LOOK_EVERY_MS;
+  /** A volume that is filling up cannot wait for a backoff. */
+  readonly maxBackoffMs = LOOK_EVERY_MS;
+  readonly stallAfterMs = 60_000;
   readonly #options: DiskSpaceKeeperOptions;
   readonly #growth = new GrowthRate(GROWTH_KNOWN_AFTER_MS);
-  readonly #timer: NodeJS.Timeout;
   #room: VolumeSpace | null = null;
   /** What the settings file says, since this boot; null: not known. */
   #isLoadRefused: boolean | null = null;
   #calmSinceMs: number | null = null;
   #hasReserve = false;
-  #isLooking = false;
-  #trouble: string | null = null;
 
   constructor(options: DiskSpaceKeeperOptions) {
     this.#options = options;
-    this.#timer = setInterval(() => void this.#keep(), LOOK_EVERY_MS).unref();
-  }
-
-  close(): void {
-    clearInterval(this.#timer);
   }
 
   /** null until it was seen. */
@@ -88,20 +86,11 @@ export class DiskSpaceKeeper {
     }
   }
 
-  async #keep(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    try {
-      await this.#look();
-      if (!['primary', 'standby'].includes(this.#options.postgres.report.state)) return;
-      if (await this.#refuseLoad()) await this.#options.postgres.reload();
-      await this.#keepReserve();
-      this.#trouble = null;
-    } catch (error) {
-      this.#complain(messageOf(error));
-    } finally {
-      this.#isLooking = false;
-    }
+  async run(): Promise<void> {
+    await this.#look();
+    if (!['primary', 'standby'].includes(this.#options.postgres.report.state)) return;
+    if (await this.#refuseLoad()) await this.#options.postgres.reload();
+    await this.#keepReserve();
   }
 
   async #look(): Promise<void> {
@@ -162,14 +151,6 @@ export class DiskSpaceKeeper {
       await makeReserve(path, bytes);
       this.#options.log.info('A reserve is kept in the data volume', { bytes });
     }
-  }
-
-  /** Said once: it is tried again every second. */
-  #complain(words: string): void {
-    if (words === this.#trouble) return;
-    this.#trouble = words;
-    const message = 'The disk space of the data volume cannot be looked after';
-    this.#options.log.warn(message, { error: words });
   }
 }
 

@@ -149,6 +149,8 @@ export const workerMachine = setup({
         ],
         onError: [
           { guard: 'wasAborted', target: 'backingOff' },
+          // For example, PostgreSQL was stopped during the run.
+          { guard: 'isDisabled', target: 'checking' },
           {
             target: 'backingOff',
             actions: { type: 'recordFailure', params: ({ event }) => ({ error: event.error }) },
