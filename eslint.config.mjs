@@ -69,6 +69,25 @@ export default defineConfig(
     },
   },
   {
+    files: ['src/**/*.ts'],
+    ignores: ['src/core/rules/**', 'src/core/decide.ts'],
+    rules: {
+      // A separate rule name, so that these options do not replace the restrictions on src/core.
+      '@typescript-eslint/no-restricted-imports': [
+        'error',
+        {
+          patterns: [
+            {
+              regex: '/rules/',
+              allowTypeImports: true,
+              message: 'Only decide.ts imports rules. Move shared code out of src/core/rules.',
+            },
+          ],
+        },
+      ],
+    },
+  },
+  {
     files: ['src/adapters/**', 'src/instance/**'],
     rules: {
       'no-restricted-syntax': [

@@ -17,7 +17,7 @@ import {
   type VolumeTag,
 } from './protocol';
 import { describeOrder } from './restore/bootstrap';
-import { heldBackOn, pendingOf } from './rules/servers';
+import { heldBackOn, pendingOf } from './restarts/pending';
 import { viewOf, type ServerView, type Situation, type View } from './situation';
 import { type Step } from './steps';
 import { followedBy } from './replication/cascade';

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { assignmentFor, positionsIn } from '../../src/core/assignment';
 import { wantedContract } from '../../src/core/failover/contract';
-import { isExited } from '../../src/core/rules/loss';
+import { isExited } from '../../src/core/failover/primary-failure';
 import { BROKEN_MS, feedsReported, type Feeds } from '../../src/core/memory/feeds';
 import {
   PROTOCOL_OF_CASCADING,

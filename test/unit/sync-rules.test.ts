@@ -5,12 +5,12 @@
  */
 import { expect } from 'chai';
 import { type PrimaryReport, type SyncSet } from '../../src/core/protocol';
+import { synchronousRules } from '../../src/core/rules/synchronous';
 import {
   JOIN_LAG_BYTES_MAX,
   RECONNECT_MS,
-  synchronousRules,
   syncOfNewPrimary,
-} from '../../src/core/rules/synchronous';
+} from '../../src/core/replication/sync-candidates';
 import { viewOf, type Situation } from '../../src/core/situation';
 import { type SynchronousSpec } from '../../src/core/spec/spec';
 import { type ClusterState, type SyncState } from '../../src/core/state';

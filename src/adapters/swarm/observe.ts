@@ -8,7 +8,7 @@ import {
   type SwarmSeen,
   type TaskSeen,
 } from '../../core/observation';
-import { isEnd } from '../../core/rules/loss';
+import { isEnd } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { type Sight } from './shared-look';
 

@@ -6,7 +6,7 @@
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
 import { leftBehindBy } from '../../core/replication/subscribers';
-import { switchoverObstacle } from '../../core/rules/request';
+import { switchoverObstacle } from '../../core/failover/switchover-obstacle';
 import { isShared } from '../../core/shared-storage/shared-storage';
 import { type ServerView, type View } from '../../core/situation';
 import { type PromotionRequest } from '../../core/state';

@@ -12,7 +12,7 @@ import {
   type ServiceSpec,
 } from '../../core/installation/service-spec';
 import { type Logins } from '../../core/postgres/logins';
-import { keyObstacle } from '../../core/rules/keys';
+import { keyObstacle } from '../../core/servers/key-rotation';
 import { clusterNames, loadCluster } from '../cluster';
 import { DONE, refusal, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';

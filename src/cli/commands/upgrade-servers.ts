@@ -1,6 +1,6 @@
 /** `pgswarm upgrade CLUSTER`: gives a cluster's servers the operator's image, one after the other. */
 import { isSameImage, recordedImage, withImage } from '../../core/swarm/image';
-import { driftOfPrimary, isDrifted } from '../../core/rules/objects';
+import { driftOfPrimary, isDrifted } from '../../core/swarm/drift';
 import { type View } from '../../core/situation';
 import { isServing } from '../../core/status';
 import { loadCluster, type Known } from '../cluster';

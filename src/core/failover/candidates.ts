@@ -5,13 +5,14 @@
 import { compareLsn, furthestLsn, lagBytes, type Lsn } from '../postgres/lsn';
 import { isDelayed, wayToTakeOver, whyDelayed } from '../replication/delayed';
 import { formatSize } from '../spec/quantities';
-import { volumeObstacle } from '../rules/servers';
-import { silenceOf } from '../rules/silence';
+import { volumeObstacle } from '../servers/volume';
+import { silenceOf } from '../servers/silence';
 import { holderOf, isShared, whyNotReady } from '../shared-storage/shared-storage';
 import { type ServerView, type View } from '../situation';
 import { type ClusterState } from '../state';
 import { mayBeBehindSubscribers, subscribersLostWith } from '../replication/subscribers';
 import { failoverQuorum } from '../replication/sync';
+import { priorityOf } from './priority';
 
 export interface Candidate {
   readonly server: ServerView;
@@ -32,15 +33,6 @@ export interface Judgement {
   readonly rejected: readonly Rejection[];
   /** How far the old primary is known to have got; null when nobody has heard of it. */
   readonly knownLsn: Lsn | null;
-}
-
-/** Of a server that `failover.priorities` does not name. */
-export const PRIORITY_DEFAULT = 100;
-
-/** Of one that is delayed on purpose it is 0. */
-export function priorityOf(server: string, { spec }: View): number {
-  const isLateOne = spec.servers.some((each) => each.name === server && isDelayed(each));
-  return isLateOne ? 0 : (spec.failover.priorities[server] ?? PRIORITY_DEFAULT);
 }
 
 const POSITION_UNKNOWN =

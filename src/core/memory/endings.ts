@@ -5,7 +5,7 @@
  */
 import { type Observation } from '../observation';
 import { HEARTBEAT_MS } from '../protocol';
-import { hasEnded } from '../rules/loss';
+import { hasEnded } from '../swarm/tasks';
 
 /** Of one that has ended, a connection may seem to be open for so long. */
 const SEEMS_OPEN_MS = 300;

@@ -1,6 +1,6 @@
 /** A standby whose data is replaced by a new copy of the primary's, since a person wants that. */
 import { PROTOCOL_OF_RECLONE } from '../protocol';
-import { isFollowing } from '../rules/servers';
+import { isFollowing } from '../servers/following';
 import { type ServerView, type View } from '../situation';
 
 export interface RecloneAsked {

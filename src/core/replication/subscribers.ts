@@ -20,7 +20,7 @@ import {
 import { compareLsn } from '../postgres/lsn';
 import { userParameters } from '../postgres/settings';
 import { PROTOCOL_OF_SLOTS, type Task } from '../protocol';
-import { isReconnecting, syncOfNewPrimary } from '../rules/synchronous';
+import { isReconnecting, syncOfNewPrimary } from './sync-candidates';
 import { type ServerView, type View } from '../situation';
 import { cascaded } from './cascade';
 import { isDelayed } from './delayed';

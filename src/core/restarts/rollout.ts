@@ -2,11 +2,12 @@
  * When a server may be restarted. A restart that a person has asked for goes on as the person wants
  * it; one that the operator has begun takes no redundancy away that is relied on.
  */
-import { priorityOf } from '../failover/candidates';
+import { priorityOf } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
 import { LIMIT_NAMES } from '../postgres/limits';
-import { isBeingReplaced, isDrifted } from '../rules/objects';
-import { heldBackOn, isFollowing, pendingOf } from '../rules/servers';
+import { isBeingReplaced, isDrifted } from '../swarm/drift';
+import { isFollowing } from '../servers/following';
+import { heldBackOn, pendingOf } from './pending';
 import { type ServerView, type View } from '../situation';
 import { isToBeRelieved, turnOf } from './turn';
 

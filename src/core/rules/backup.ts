@@ -7,7 +7,7 @@ import { isDelayed } from '../replication/delayed';
 import { type ServerView, type View } from '../situation';
 import { backupBegun, backupEnded } from '../transitions/backups';
 import { recorded, rule, type Rule } from './rule';
-import { isFollowing } from './servers';
+import { isFollowing } from '../servers/following';
 
 interface Choice {
   readonly server: ServerView;

@@ -12,7 +12,7 @@ import { isShared } from '../shared-storage/shared-storage';
 import { type ClusterState } from '../state';
 import { beginInitialising, firstPrimary } from '../transitions/roles';
 import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { silenceOf } from './silence';
+import { silenceOf } from '../servers/silence';
 
 const notReady = (reason: string): ConditionRaised => ({ type: 'Ready', reason });
 

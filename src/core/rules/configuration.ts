@@ -9,9 +9,9 @@ import { type ServerView, type View } from '../situation';
 import { type ClusterState, type Restart, type Rollout } from '../state';
 import { restartEnded, restartInPlace, rolloutBegun } from '../transitions/maintenance';
 import { isToBeRelieved, turnOf } from '../restarts/turn';
-import { driftOfPrimary } from './objects';
+import { driftOfPrimary } from '../swarm/drift';
 import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { heldBackOn, pendingOf } from './servers';
+import { heldBackOn, pendingOf } from '../restarts/pending';
 
 const notApplied = (reason: string): ConditionRaised => ({ type: 'UpToDate', reason });
 

@@ -15,7 +15,15 @@ import { type View } from '../situation';
 import { beginFailover, countAgain, giveUpFailover } from '../transitions/roles';
 import { inFlight, newPrimary, stopAnswer, type InFlight } from './promotion';
 import { recorded, rule, type Rule } from './rule';
-import { doubtedBy, haveAllExited, isExited, isLeaseOver, whyLost, type WhyLost } from './loss';
+import {
+  doubtedBy,
+  haveAllExited,
+  isExited,
+  isLeaseOver,
+  whyLost,
+  type WhyLost,
+} from '../failover/primary-failure';
+import { STRAGGLERS_MS } from '../failover/timing';
 
 /** Why the old primary cannot acknowledge anything any more; null while it might. */
 function whyHarmless(view: View, found: InFlight | null): string | null {
@@ -60,9 +68,6 @@ function elected(found: Election, view: View): Candidate | null {
   // A better one may be about to answer; one that is dead must not hold up the others for long.
   return isAwaited && phaseAgeMs < STRAGGLERS_MS ? null : (judgement.fit[0] ?? null);
 }
-
-/** How long a server that may still answer the roll call is waited for when another one is fit. */
-export const STRAGGLERS_MS = 1000;
 
 /** Where the WAL of an old primary ends that is back, stopped, and could go on. */
 function returned({ from, change }: Election): Lsn | null {

@@ -4,12 +4,11 @@
  */
 import { type SecretSeen } from '../observation';
 import { type Logins } from '../postgres/logins';
-import { PROTOCOL_OF_KEYS } from '../protocol';
 import { type View } from '../situation';
 import { type ClusterState } from '../state';
-import { isBeingReplaced, isDrifted } from './objects';
 import { isEndpointDrifted } from './endpoints';
 import { recorded, rule, type Rule } from './rule';
+import { isToBeUsed, missingAnywhere, keyObstacle } from '../servers/key-rotation';
 
 /** Whether this operator has the key that the servers use. */
 export const knowsKey = ({ state, situation: { fingerprints } }: View): boolean =>
@@ -17,50 +16,11 @@ export const knowsKey = ({ state, situation: { fingerprints } }: View): boolean 
   fingerprints === null ||
   [fingerprints.control, fingerprints.next].includes(state.key);
 
-/** The next keys are there, and are not used yet. */
-const isToBeUsed = ({ state, situation: { fingerprints } }: View): boolean =>
-  fingerprints?.next !== undefined && state.key !== fingerprints.next;
-
 /** The next ones have become the present ones, and there are no others any more. */
 const isOver = ({ state, situation: { fingerprints } }: View): boolean =>
   state.key !== undefined &&
   fingerprints?.next === undefined &&
   fingerprints?.control === state.key;
-
-/** Why not every server has what the spec and the operators want it to have; null: all have it. */
-function missingAnywhere(view: View): string | null {
-  const { servers, swarm, state } = view;
-  if (swarm === null) return 'Swarm has not been seen yet';
-  if (state.systemIdentifier === null) return 'the cluster has no data yet';
-  const late = servers.find(
-    (server) => server.service === null || isDrifted(server, view) || isBeingReplaced(server, view),
-  );
-  return late === undefined ? null : `${late.name} is still to be updated`;
-}
-
-/** Why the next keys cannot be used yet; null: they can, or there are none. */
-export function keyObstacle(view: View): string | null {
-  if (!isToBeUsed(view)) return null;
-  const { spec, state, primary, servers } = view;
-  if (state.paused !== null) return `it is paused: pgswarm resume ${spec.cluster}`;
-  const missing = missingAnywhere(view);
-  if (missing !== null) return missing;
-  const old = servers.find(
-    ({ report }) => (report?.protocol ?? PROTOCOL_OF_KEYS) < PROTOCOL_OF_KEYS,
-  );
-  if (old !== undefined) {
-    return `${old.name} runs an earlier version: pgswarm upgrade ${spec.cluster}`;
-  }
-  const [role] = Object.entries(state.logins ?? {}).find(([, each]) => each.isOverlapping) ?? [];
-  if (role !== undefined) {
-    return `two passwords of ${role} work: pgswarm password ${spec.cluster} ${role} --finish`;
-  }
-  if (primary?.asPrimary == null || state.change !== null) return 'no primary accepts writes';
-  const { isPasswordChanged, declared } = primary.report ?? {};
-  return isPasswordChanged === undefined || declared?.isDone === false
-    ? `${primary.name} has not looked at its roles yet`
-    : null;
-}
 
 /** Every password that pgswarm has given is given anew; those of people and of secrets stay. */
 function loginsAnew({ spec, state, primary }: View): Logins {

@@ -11,9 +11,9 @@ import { isIdle } from '../shared-storage/shared-storage';
 import { type ServerView, type View } from '../situation';
 import { recloneEnded, serverRestarted } from '../transitions/maintenance';
 import { isToBeRelieved, turnOf } from '../restarts/turn';
-import { isBeingReplaced, isDrifted } from './objects';
+import { isBeingReplaced, isDrifted } from '../swarm/drift';
 import { recorded, rule, type Rule } from './rule';
-import { isFollowing } from './servers';
+import { isFollowing } from '../servers/following';
 
 interface UnderRestart {
   readonly name: string;

@@ -11,7 +11,7 @@ import { commitsAnswered, finishChange, nameNewPrimary } from '../transitions/ro
 import { isToBeRelieved } from '../restarts/turn';
 import { activeOverride } from './request';
 import { recorded, rule, type Rule } from './rule';
-import { syncOfNewPrimary } from './synchronous';
+import { syncOfNewPrimary } from '../replication/sync-candidates';
 
 export interface InFlight {
   readonly change: RoleChange;

@@ -4,130 +4,19 @@
  * reason for as long as it is not.
  */
 import { backoffMs } from '../backoff';
-import { priorityOf } from '../failover/candidates';
-import { inDoubt } from '../failover/rule-out';
-import { wayToTakeOver, whyDelayed } from '../replication/delayed';
+import { priorityOf } from '../failover/priority';
 import { describeCommit } from '../git/source';
-import { lagBytes } from '../postgres/lsn';
-import {
-  PROTOCOL_OF_HANDOVER,
-  type PrimaryReport,
-  type StandbyReport,
-  type StreamingStandby,
-} from '../protocol';
-import { isShared, whyNotReady, whyTooLong } from '../shared-storage/shared-storage';
 import { type ServerView, type View } from '../situation';
 import { type Override, type RoleChange } from '../state';
 import { beginSwitchover, overrideEnded } from '../transitions/roles';
 import { isToBeRelieved, reasonOfTurn } from '../restarts/turn';
-import { doubtedBy } from './loss';
 import { recorded, rule, type Rule } from './rule';
-import { hasRoom, isFull } from './servers';
+import { hasRoom, isFull } from '../servers/volume';
+import { switchoverObstacle, type Obstacle } from '../failover/switchover-obstacle';
 
 /** Wait after a switchover was given up: this long, doubled each time, at most an hour. */
 export const RETRY_AFTER_MS = 60_000;
 const RETRY_AFTER_MAX_MS = 3_600_000;
-
-/** Why `target` cannot become primary by a switchover now; null when it can. */
-export function switchoverObstacle(view: View, target: ServerView): Obstacle | null {
-  const { primary, state } = view;
-  const limit = view.spec.switchover.lagBytesMax;
-  if (primary === null) return { reason: 'NoPrimary', because: 'the cluster has no primary yet' };
-  if (primary.asPrimary === null) {
-    const missing = doubtedBy(view);
-    const because =
-      missing === null
-        ? `the primary ${primary.name} does not answer or does not accept writes; changing the primary now could lose what only it has`
-        : inDoubt(view, missing);
-    return { reason: 'PrimaryUnknown', because };
-  }
-  const late = whyDelayed(target.spec);
-  if (late !== null) {
-    const because = `${target.name} does not take over: ${late}; ${wayToTakeOver(target.spec)}`;
-    return { reason: 'TargetLate', because };
-  }
-  if (state.fenced.includes(target.name)) {
-    const because = `${target.name} is kept stopped by \`pgswarm fence\``;
-    return { reason: 'TargetFenced', because };
-  }
-  if (target.report === null) {
-    return { reason: 'TargetUnknown', because: `${target.name} does not answer` };
-  }
-  if (isShared(view)) return obstacleOnSharedStorage(view, target);
-  if (target.asStandby === null) {
-    const because = `${target.name} is not running as a standby (it is ${target.report.postgres.state})`;
-    return { reason: 'TargetNotStandby', because };
-  }
-  if (target.asStandby.systemIdentifier !== state.systemIdentifier) {
-    const because = `${target.name} holds another database cluster (system identifier ${target.asStandby.systemIdentifier})`;
-    return { reason: 'TargetForeign', because };
-  }
-  const stream = primary.asPrimary.standbys.find(({ server }) => server === target.name);
-  if (stream?.state !== 'streaming') {
-    return { reason: 'TargetNotStreaming', because: whyNotStreaming(target, primary, stream) };
-  }
-  return (
-    momentaryObstacle(view, target) ??
-    lagObstacle(primary.asPrimary, target.asStandby, { limit, name: target.name })
-  );
-}
-
-function obstacleOnSharedStorage(view: View, target: ServerView): Obstacle | null {
-  const because = whyNotReady(target, view);
-  if (because !== null) return { reason: 'TargetNotReady', because };
-  const isLong = whyTooLong(target);
-  if (isLong !== null) return { reason: 'CopyTooLong', because: isLong };
-  return momentaryObstacle(view, target);
-}
-
-function whyNotStreaming(
-  { name, report }: ServerView,
-  primary: ServerView,
-  stream: StreamingStandby | undefined,
-): string {
-  if (stream !== undefined) {
-    return `${name} is not streaming from ${primary.name} (it is in ${stream.state})`;
-  }
-  return report?.follows === undefined
-    ? `${name} is not streaming from ${primary.name}`
-    : `${name} follows ${report.follows}, and goes over to ${primary.name} first`;
-}
-
-/** What the target itself would not do now. */
-function momentaryObstacle(
-  { state }: View,
-  { name, report, asStandby }: ServerView,
-): Obstacle | null {
-  if (report?.isLeaving === true) {
-    return { reason: 'TargetLeaving', because: `the container of ${name} is being stopped` };
-  }
-  if (asStandby?.heldBy !== undefined) {
-    return { reason: 'ReplayHeld', because: `${name} replays nothing: ${asStandby.heldBy}` };
-  }
-  const isBound = state.contract !== null && (report?.protocol ?? 1) < PROTOCOL_OF_HANDOVER;
-  const promiseLeftMs = isBound ? (report?.promiseLeftMs ?? null) : null;
-  if (promiseLeftMs === null) return null;
-  const because = `${name} has just started, or has promised the primary to wait: ${(promiseLeftMs / 1000).toFixed(1)} s more`;
-  return { reason: 'TargetPromised', because };
-}
-
-function lagObstacle(
-  { lsn }: PrimaryReport,
-  { replayedLsn }: StandbyReport,
-  { limit, name }: { readonly limit: number; readonly name: string },
-): Obstacle | null {
-  const lag = lagBytes(lsn, replayedLsn);
-  if (lag > limit) {
-    const because = `${name} is ${lag} bytes behind, more than switchover.maxLag allows (${limit} bytes)`;
-    return { reason: 'TargetLagging', because };
-  }
-  return null;
-}
-
-export interface Obstacle {
-  readonly reason: string;
-  readonly because: string;
-}
 
 /** How long the same generation is left alone after it was given up. */
 export function retryAfterMs(attempts: number): number {

@@ -10,8 +10,8 @@ import {
 import { type ServerView, type View } from '../situation';
 import { beginRestore, endRestore, promoteRestored, refuseRestore } from '../transitions/restore';
 import { recorded, rule, type Rule } from './rule';
-import { silenceOf } from './silence';
-import { syncOfNewPrimary } from './synchronous';
+import { silenceOf } from '../servers/silence';
+import { syncOfNewPrimary } from '../replication/sync-candidates';
 
 interface Found {
   readonly task: RestoreTask;

@@ -1,68 +1,19 @@
 /** The servers of a running cluster: their volumes, and whether their PostgreSQL does its job. */
-import { followedBy, followingOf, isFed } from '../replication/cascade';
-import { isKeepingUp, isDelayed } from '../replication/delayed';
-import { isShort } from '../disk-space';
+import { followedBy, followingOf } from '../replication/cascade';
+import { isDelayed } from '../replication/delayed';
 import { type VolumeTag } from '../protocol';
 import { formatSize } from '../spec/quantities';
 import { dataPlaceOf } from '../spec/volumes';
 import { isRestoring } from '../restore/task';
 import { type ServerView, type View, tagOf } from '../situation';
-import { holderOf, isShared, whyNotReady } from '../shared-storage/shared-storage';
+import { isShared, whyNotReady } from '../shared-storage/shared-storage';
 import { volumeRecorded } from '../transitions/roles';
 import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { silenceOf } from './silence';
+import { silenceOf } from '../servers/silence';
+import { volumeObstacle, freeBytes, isFull } from '../servers/volume';
+import { isFollowing } from '../servers/following';
 
 const notReady = (reason: string): ConditionRaised => ({ type: 'ServersReady', reason });
-
-/**
- * Why this server's volume must not be used; null when it may. A volume that is known to have
- * held data and is empty now is the same as a foreign one: somebody has to look first.
- */
-export function volumeObstacle(server: ServerView, view: View): string | null {
-  const known = view.state.volumes[server.name];
-  const { volume } = server;
-  // What is there of an earlier time is outdated.
-  const isOutdated = isShared(view) && holderOf(view.state) !== server.name;
-  if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
-  const where = `${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
-  const recloning = `if its data is gone, let it be cloned again: pgswarm reclone ${view.spec.cluster} ${server.name}`;
-  if (volume === null) return null;
-  switch (volume.kind) {
-    case 'unusable':
-    case 'foreign':
-      return `the volume ${where} is refused: ${volume.detail}`;
-    case 'empty':
-      return known === undefined
-        ? null
-        : `the volume ${where} is empty, but ${server.name}'s volume ${known.volumeId} was expected there; bring it back, or ${recloning}`;
-    case 'tagged':
-      return tagObstacle(
-        volume.tag,
-        { where, recloning, known: known?.volumeId ?? null },
-        server,
-        view,
-      );
-  }
-}
-
-function tagObstacle(
-  tag: VolumeTag,
-  expected: { readonly where: string; readonly recloning: string; readonly known: string | null },
-  server: ServerView,
-  { spec, state }: View,
-): string | null {
-  const { where, known } = expected;
-  if (tag.cluster !== spec.cluster || tag.server !== server.name) {
-    return `the volume ${where} belongs to server ${tag.server} of cluster ${tag.cluster}; put the right volume back`;
-  }
-  if (state.systemIdentifier !== null && tag.systemIdentifier !== state.systemIdentifier) {
-    return `the volume ${where} holds another database cluster (system identifier ${tag.systemIdentifier}, expected ${state.systemIdentifier}); put the right volume back`;
-  }
-  if (known !== null && tag.volumeId !== known) {
-    return `the volume ${where} is ${tag.volumeId}, expected was ${known}; bring that back, or ${expected.recloning}`;
-  }
-  return null;
-}
 
 const isInitialised = ({ state }: View): boolean => state.systemIdentifier !== null;
 
@@ -170,37 +121,6 @@ export const serverRules: readonly Rule[] = [
     condition: notReady('DataVolumeFull'),
   }),
 ];
-
-/** Less than two WAL segments: the next one may not fit any more. */
-const FULL_BYTES = 32 * 1024 * 1024;
-
-const freeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>
-  asPrimary?.freeBytes ?? asStandby?.freeBytes;
-
-export function isFull(server: ServerView): boolean {
-  const free = freeBytes(server);
-  const isRefusing = isRunning(server) && server.report?.dataVolume?.stage === 'full';
-  return isRefusing || (free !== undefined && free < FULL_BYTES);
-}
-
-const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
-  (asPrimary ?? asStandby) !== null;
-
-/** Room for more than a moment: worth moving the role for. */
-export const hasRoom = (server: ServerView): boolean =>
-  (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isShort(server.report?.dataVolume);
-
-/** Limits that a standby takes over with its next restart, once its primary has them so low. */
-export const heldBackOn = ({ report }: ServerView): readonly string[] =>
-  report?.settings?.heldBack ?? [];
-
-/** Settings that it takes over with its next restart. */
-export const pendingOf = ({ asPrimary, asStandby }: ServerView): readonly string[] =>
-  asPrimary?.pendingRestart ?? asStandby?.pendingRestart ?? [];
-
-/** It does what is asked of it: one that is delayed on purpose need not stream. */
-export const isFollowing = (server: ServerView, view: View): boolean =>
-  isDelayed(server.spec) ? isKeepingUp(server, view) : isFed(server, view);
 
 function standbyTrouble(server: ServerView, view: View): string {
   const { report } = server;

@@ -15,7 +15,7 @@ import { isShared, whyNotReady } from '../shared-storage/shared-storage';
 import { isIntroduced, type ServerView, type View } from '../situation';
 import { giveUpSwitchover, stopOldPrimary } from '../transitions/roles';
 import { inFlight, newPrimary, stopAnswer, type InFlight } from './promotion';
-import { switchoverObstacle } from './request';
+import { switchoverObstacle } from '../failover/switchover-obstacle';
 import { recorded, rule, type Rule } from './rule';
 
 /** Behind by no more than this, the target catches up within a few milliseconds of the stop. */

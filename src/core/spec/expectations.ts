@@ -3,14 +3,14 @@
  * the protocol's own constants and of figures measured in the lab; docs/reference/expectations.md has
  * the formulas and compares them with what `npm run bench:failover` has seen.
  */
-import { PRIORITY_DEFAULT } from '../failover/candidates';
+import { PRIORITY_DEFAULT } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
 import { leaseTimes } from '../failover/lease';
 import { HEARTBEAT_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
-import { STRAGGLERS_MS } from '../rules/failover';
-import { RECEPTION_MS } from '../rules/loss';
+import { STRAGGLERS_MS } from '../failover/timing';
+import { RECEPTION_MS } from '../failover/timing';
 import { SLOT_WAL_SHARE, slotWalMegabytes } from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
 import { uncoveredText } from './uncovered-commits';

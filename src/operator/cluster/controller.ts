@@ -13,7 +13,7 @@ import { type Observation } from '../../core/observation';
 import { detailOf, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
 import { type HeartbeatAnswer, type Report } from '../../core/protocol';
-import { isFollowing } from '../../core/rules/servers';
+import { isFollowing } from '../../core/servers/following';
 import { type Situation } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type NodeSeen, type SwarmSeen, type TaskSeen } from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
-import { hasEnded } from '../../../src/core/rules/loss';
+import { hasEnded } from '../../../src/core/swarm/tasks';
 import { type ServiceDesired, type SwarmStep } from '../../../src/core/steps';
 import { Container } from './container';
 

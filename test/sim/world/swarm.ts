@@ -1,7 +1,7 @@
 /** Docker Swarm as the operator sees it: nodes, services, and the tasks that they have become. */
 import { type NodeSeen, type SwarmSeen, type TaskSeen } from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
-import { isEnd } from '../../../src/core/rules/loss';
+import { isEnd } from '../../../src/core/swarm/tasks';
 import { type ServiceDesired, type SwarmStep } from '../../../src/core/steps';
 import { type SimProcess } from '../kernel/process';
 import { type Raft } from './raft';

@@ -1,17 +1,15 @@
 /** When a primary is lost. What is only slow, restarting or unheard is not. */
-import { judgeCandidates } from '../failover/candidates';
-import { canBeRuledOut, ruledOutNow } from '../failover/rule-out';
+import { judgeCandidates } from './candidates';
+import { canBeRuledOut, ruledOutNow } from './rule-out';
 import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
-import { type Grant, type SwarmSeen } from '../observation';
+import { type Grant } from '../observation';
 import { type ServerView, type View } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
 import { turnOf } from '../restarts/turn';
+import { hasEnded } from '../swarm/tasks';
+import { RECEPTION_MS } from './timing';
 
-/** Task states that a node reports when the container has ended (Docker API, `TaskState`). */
-const ENDED = ['complete', 'shutdown', 'failed', 'rejected'];
-/** A primary that was only waiting for a new leader has found it by then. */
-export const RECEPTION_MS = 2_000;
 /** A primary that runs but cannot be used for so long is given up, if another can take over. */
 const UNUSABLE_MAX_MS = 10_000;
 /** Crash recovery replays at least so much in a millisecond; measured: 60 MB/s and more. */
@@ -54,13 +52,6 @@ const isStreamedFrom = ({ servers }: View): boolean =>
     ({ asStandby, report }) =>
       asStandby?.receiver?.status === 'streaming' && asStandby.receiver.host !== report?.follows,
   );
-
-/** By Swarm's word. */
-export const hasEnded = (swarm: SwarmSeen | null, taskId: string | null): boolean =>
-  swarm?.tasks.some(({ id, state }) => id === taskId && isEnd(state)) ?? false;
-
-/** Of a task's states. */
-export const isEnd = (state: string): boolean => ENDED.includes(state);
 
 /** Why a primary is lost. */
 export interface WhyLost extends Pick<RoleChange, 'cause'> {

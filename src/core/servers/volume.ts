@@ -1,0 +1,75 @@
+/** Whether a server's data volume is the expected one and has free space. */
+import { isShort } from '../disk-space';
+import { type VolumeTag } from '../protocol';
+import { dataPlaceOf } from '../spec/volumes';
+import { type ServerView, type View } from '../situation';
+import { holderOf, isShared } from '../shared-storage/shared-storage';
+
+/**
+ * Why this server's volume must not be used; null when it may. A volume that is known to have
+ * held data and is empty now is the same as a foreign one: somebody has to look first.
+ */
+export function volumeObstacle(server: ServerView, view: View): string | null {
+  const known = view.state.volumes[server.name];
+  const { volume } = server;
+  // What is there of an earlier time is outdated.
+  const isOutdated = isShared(view) && holderOf(view.state) !== server.name;
+  if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
+  const where = `${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
+  const recloning = `if its data is gone, let it be cloned again: pgswarm reclone ${view.spec.cluster} ${server.name}`;
+  if (volume === null) return null;
+  switch (volume.kind) {
+    case 'unusable':
+    case 'foreign':
+      return `the volume ${where} is refused: ${volume.detail}`;
+    case 'empty':
+      return known === undefined
+        ? null
+        : `the volume ${where} is empty, but ${server.name}'s volume ${known.volumeId} was expected there; bring it back, or ${recloning}`;
+    case 'tagged':
+      return tagObstacle(
+        volume.tag,
+        { where, recloning, known: known?.volumeId ?? null },
+        server,
+        view,
+      );
+  }
+}
+
+function tagObstacle(
+  tag: VolumeTag,
+  expected: { readonly where: string; readonly recloning: string; readonly known: string | null },
+  server: ServerView,
+  { spec, state }: View,
+): string | null {
+  const { where, known } = expected;
+  if (tag.cluster !== spec.cluster || tag.server !== server.name) {
+    return `the volume ${where} belongs to server ${tag.server} of cluster ${tag.cluster}; put the right volume back`;
+  }
+  if (state.systemIdentifier !== null && tag.systemIdentifier !== state.systemIdentifier) {
+    return `the volume ${where} holds another database cluster (system identifier ${tag.systemIdentifier}, expected ${state.systemIdentifier}); put the right volume back`;
+  }
+  if (known !== null && tag.volumeId !== known) {
+    return `the volume ${where} is ${tag.volumeId}, expected was ${known}; bring that back, or ${expected.recloning}`;
+  }
+  return null;
+}
+
+/** Less than two WAL segments: the next one may not fit any more. */
+const FULL_BYTES = 32 * 1024 * 1024;
+
+export const freeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>
+  asPrimary?.freeBytes ?? asStandby?.freeBytes;
+
+export function isFull(server: ServerView): boolean {
+  const free = freeBytes(server);
+  const isRefusing = isRunning(server) && server.report?.dataVolume?.stage === 'full';
+  return isRefusing || (free !== undefined && free < FULL_BYTES);
+}
+
+const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
+  (asPrimary ?? asStandby) !== null;
+
+/** Room for more than a moment: worth moving the role for. */
+export const hasRoom = (server: ServerView): boolean =>
+  (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isShort(server.report?.dataVolume);
