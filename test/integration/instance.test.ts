@@ -447,8 +447,8 @@ describe('an instance manager with PostgreSQL', () => {
     await pg4.ended();
   });
 
-  it('keeps its own memory small', () => {
-    console.log(`      resident: ${pg1.residentMegabytes()} and ${pg2.residentMegabytes()} MB`);
+  it('uses less than 300 MB, even if it has to compile its sources', () => {
+    for (const each of [pg1, pg2]) expect(each.residentMegabytes()).to.be.within(1, 300);
   });
 });
 
