@@ -2,6 +2,7 @@
 import { createLog } from '../../src/adapters/log';
 import { findDocker } from '../../src/adapters/swarm/endpoint';
 import { messageOf } from '../../src/core/errors';
+import { parseEnvironment as parseEndpoint } from '../../src/endpoint/environment';
 import { parseEnvironment as parseInstance } from '../../src/instance/environment';
 import { parseEnvironment as parseOperator } from '../../src/operator/environment';
 
@@ -36,6 +37,7 @@ function logLevel(variables: Variables): string {
 const READERS: Readonly<Record<string, (variables: Variables) => unknown>> = {
   operator: parseOperator,
   'instance manager': parseInstance,
+  endpoint: parseEndpoint,
   'command line': findDocker,
   log: logLevel,
 };

@@ -11,7 +11,7 @@ import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { createPageServer } from '../../src/adapters/page/server';
 import { OperatingError, type ErrorKind } from '../../src/core/errors';
 import { serveHealth, type Health } from '../../src/instance/health-server';
-import { cliRoutes, pushRoute } from '../../src/operator/cli-routes';
+import { cliRoutes, nextKeyRoute, pushRoute } from '../../src/operator/cli-routes';
 import { type Keyring } from '../../src/operator/keyring';
 import { type Operator } from '../../src/operator/operator';
 import { running } from '../support/world';
@@ -95,7 +95,11 @@ function answered(status: number, body: string): Answered {
 
 /** What the command line and other operators ask the leader. */
 async function questioned(): Promise<Answers> {
-  const routes = [...cliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }), pushRoute(nothing)];
+  const routes = [
+    ...cliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }),
+    pushRoute(nothing),
+    nextKeyRoute(() => Promise.resolve('id')),
+  ];
   const kinds: readonly ErrorKind[] = ['refused', 'stale', 'transient', 'fatal'];
   const questions = [
     ...routes.map(({ method, path }) => `${method} ${path}`),
@@ -105,7 +109,8 @@ async function questioned(): Promise<Answers> {
   ];
   const answers = questions.map(async (question) => {
     const [method = '', path = ''] = question.split(' ');
-    const { status, body } = await answerQuestion(routes, { method, path, body: null }, nothing);
+    const request = { method, path: path.replace(':role', 'app'), body: null };
+    const { status, body } = await answerQuestion(routes, request, nothing);
     return [question, answered(status, body)] as const;
   });
   return Object.fromEntries(await Promise.all(answers));
@@ -123,13 +128,17 @@ const OPERATOR = {
   },
   controller: () => ({
     history: () => [],
+    recordings: () => Promise.resolve([]),
     spec: { value: running().record },
     uid: 'uid',
     login: () => undefined,
     isPasswordChanged: false,
   }),
 } as unknown as Operator;
-const KEYRING = { secrets: () => ({ owner: 'secret' }) } as unknown as Keyring;
+const KEYRING = {
+  secrets: () => ({ owner: 'secret' }),
+  authorities: () => [Buffer.alloc(32, 1)],
+} as unknown as Keyring;
 
 // ── comparing ────────────────────────────────────────────────────────────────────────────────
 

@@ -1,11 +1,4 @@
-/**
- * Writes what this version offers to programs and people; later versions go on offering it.
- *
- * The files in `record` are those of 85c48f7: this folder was copied into that version, where
- * `asJson` and `asValue` of the commands say `unknown` (the compiler was left to find out), and
- * `npx ts-node -T test/contract/make.ts` was run there. `environment.json` is written by hand from the
- * same code. After a release, do the same with it: then what it has added is kept, too.
- */
+/** Records the public interface of the code in this checkout. See README.md in this folder. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
@@ -14,28 +7,28 @@ import { commandsOffered, exitsOffered } from './commands';
 import { answersOffered } from './http';
 import { metricsOffered } from './metrics';
 import { namesOffered } from './names';
-import { RECORD } from './recorded';
+import { recordFolder } from './recorded';
 import { shapesOffered } from './shapes';
-import { fieldsOffered, specRead } from './spec';
+import { fieldsOffered, specsRead } from './spec';
 
-async function main(): Promise<void> {
+async function main(version: string): Promise<void> {
   const offered = {
     commands: commandsOffered(),
     exits: await exitsOffered(),
     cluster: clusterKept(),
     answers: await answersOffered(),
     metrics: await metricsOffered(),
-    names: namesOffered(),
+    names: namesOffered(version),
     shapes: shapesOffered(),
     spec: fieldsOffered(),
-    'spec-read': specRead(),
+    'spec-read': specsRead(version),
   };
   const style = await resolveConfig(__filename);
-  mkdirSync(RECORD, { recursive: true });
+  mkdirSync(recordFolder(version), { recursive: true });
   for (const [name, value] of Object.entries(offered)) {
     const text = await format(JSON.stringify(value), { ...style, parser: 'json' });
-    writeFileSync(join(RECORD, `${name}.json`), text);
+    writeFileSync(join(recordFolder(version), `${name}.json`), text);
   }
 }
 
-void main();
+void main(process.argv[2]!);

@@ -3,9 +3,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { load } from 'js-yaml';
 import { RULES } from '../../src/core/decide';
+import { type Spec } from '../../src/core/spec/spec';
 import { desiredObjects } from '../../src/core/swarm/desired';
+import { desiredEndpoints } from '../../src/core/swarm/endpoints';
 import { alertRules } from '../support/monitoring';
 import { spec } from '../support/world';
+import { specsRead } from './spec';
 
 export interface Names {
   /** In events, logs, `pgswarm why` and `pgswarm plan`. */
@@ -15,15 +18,20 @@ export interface Names {
   readonly stacks: Readonly<Record<string, Stack>>;
   /** The objects of a cluster `orders` with the servers `pg1` and `pg2`. */
   readonly cluster: ReturnType<typeof clusterNames>;
+  /** The same for each cluster file in the record. Not recorded for 0.1.0. */
+  readonly files?: Readonly<Record<string, ReturnType<typeof clusterNames>>>;
 }
 
-export const namesOffered = (): Names => ({
+export const namesOffered = (version: string): Names => ({
   rules: RULES.map(({ id }) => id),
   alerts: alertRules().map(({ alert }) => alert),
   stacks: Object.fromEntries(
     ['pgswarm', 'gitops', 'page'].map((name) => [`${name}.yaml`, stackIn(`${name}.yaml`)]),
   ),
-  cluster: clusterNames(),
+  cluster: clusterNames(spec()),
+  files: Object.fromEntries(
+    Object.entries(specsRead(version)).map(([file, each]) => [file, clusterNames(each)]),
+  ),
 });
 
 // ── the stack ────────────────────────────────────────────────────────────────────────────────
@@ -70,29 +78,35 @@ interface ServiceSpec {
   readonly Labels: Readonly<Record<string, string>>;
   readonly TaskTemplate: {
     readonly ContainerSpec: {
-      readonly Hostname: string;
-      readonly Mounts: readonly { readonly Source?: string; readonly Target: string }[];
+      readonly Hostname?: string;
+      readonly Mounts?: readonly { readonly Source?: string; readonly Target: string }[];
       readonly Secrets: readonly { readonly SecretName: string }[];
     };
     readonly Networks: readonly { readonly Target: string; readonly Aliases?: readonly string[] }[];
   };
 }
 
-function clusterNames() {
-  const { network, secrets, services } = desiredObjects(spec(), {
+function clusterNames(declared: Spec) {
+  const around = {
     uid: 'uid',
     image: 'pgswarm',
     nodeIds: { pg1: 'id-n1', pg2: 'id-n2' },
     fingerprints: { control: 'f', replication: 'f', owner: 'f', endpoint: 'f' },
     first: null,
-  });
+  };
+  const { network, secrets, services } = desiredObjects(declared, around);
+  const endpoints = desiredEndpoints(declared, around);
   return {
     network: network.name,
     secrets: secrets.map(({ name }) => name),
+    endpoint:
+      endpoints === null
+        ? null
+        : { network: endpoints.network.name, secret: endpoints.secret.name },
     services: Object.fromEntries(
-      services.map((service) => {
+      [...services, ...(endpoints?.services ?? [])].map((service) => {
         const { Name, Labels, TaskTemplate } = service.spec as unknown as ServiceSpec;
-        const { Hostname, Mounts } = TaskTemplate.ContainerSpec;
+        const { Hostname, Mounts = [] } = TaskTemplate.ContainerSpec;
         const names = {
           hostname: Hostname,
           labels: Object.keys(Labels),

@@ -1,4 +1,4 @@
-/** What the first release has offered: one file for each kind of thing. */
+/** The recorded public interface of each release: one folder per version, one file per topic. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Spec } from '../../src/core/spec/spec';
@@ -21,10 +21,10 @@ interface Records {
   readonly names: Names;
   readonly shapes: Readonly<Record<string, Shape>>;
   readonly spec: Fields;
-  readonly 'spec-read': Spec;
+  readonly 'spec-read': Readonly<Record<string, Spec>>;
 }
 
-export const RECORD = join(__dirname, 'record');
+export const recordFolder = (version: string): string => join(__dirname, 'record', version);
 
-export const recorded = <Name extends keyof Records>(name: Name): Records[Name] =>
-  JSON.parse(readFileSync(join(RECORD, `${name}.json`), 'utf8')) as Records[Name];
+export const recorded = <Name extends keyof Records>(version: string, name: Name): Records[Name] =>
+  JSON.parse(readFileSync(join(recordFolder(version), `${name}.json`), 'utf8')) as Records[Name];

@@ -12,6 +12,7 @@ const SOURCE = join(__dirname, '../../src');
 /** Commands with `-o json`, and where they are. */
 const COMMANDS = {
   backups: 'backup',
+  doctor: 'doctor',
   events: 'events',
   plan: 'plan',
   simulate: 'simulate',

@@ -1,8 +1,10 @@
 /** What a cluster file may say, field by field, as the schema has it. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkFile } from '../../src/cli/documents';
+import { formatFindings } from '../../src/core/spec/findings';
 import { type Spec } from '../../src/core/spec/spec';
+import { recordFolder } from './recorded';
 
 /** `spec.servers[].port`; `*` stands for any name. */
 export type Fields = Readonly<Record<string, Field>>;
@@ -37,8 +39,18 @@ const FILE = join(__dirname, '../../crds/postgrescluster.schema.json');
 export const fieldsOffered = (): Fields =>
   Object.fromEntries(below('', JSON.parse(readFileSync(FILE, 'utf8')) as Schema, true));
 
-/** What is read in a file that says nearly everything; null: it is refused. */
-export const specRead = (): Spec | null => checkFile(join(__dirname, 'every-field.yaml'), []).spec;
+/** The spec of each cluster file in a release's record, by file name. Throws if a file is rejected. */
+export function specsRead(version: string): Readonly<Record<string, Spec>> {
+  const folder = recordFolder(version);
+  const files = readdirSync(folder).filter((name) => name.endsWith('.yaml'));
+  return Object.fromEntries(
+    files.map((name) => {
+      const { spec, findings } = checkFile(join(folder, name), []);
+      if (spec === null) throw new Error(`could not load ${name}: ${formatFindings(findings)}`);
+      return [name, spec];
+    }),
+  );
+}
 
 function below(path: string, schema: Schema, isRequired: boolean): [string, Field][] {
   const { properties = {}, items, additionalProperties: others, required = [] } = schema;

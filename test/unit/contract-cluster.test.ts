@@ -7,6 +7,7 @@ import { statusOf } from '../../src/core/status';
 import { recorded } from '../contract/recorded';
 import { sentences, takenAway } from '../contract/taken-away';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
+import { RELEASES } from '../support/releases';
 
 /** Sentences may be written better, and there may be something new to do. */
 const withoutWords = (status: unknown): unknown =>
@@ -17,44 +18,46 @@ const withoutWords = (status: unknown): unknown =>
   );
 
 /** The command is newer than the operator until the stack has been deployed again. */
-describe('a cluster and an operator of an earlier version', () => {
-  const { situation, status } = recorded('cluster');
+for (const { version } of RELEASES) {
+  describe(`a cluster and an operator of ${version}`, () => {
+    const { situation, status } = recorded(version, 'cluster');
 
-  const typed = async (line: string): Promise<string> => {
-    const output = recordingOutput();
-    const ports: CliPorts = portsOf(await world(situation), output);
-    const access = ports.connect();
-    const { observation, nowMs } = situation;
-    const cluster = () => Promise.resolve({ status, observation, nowMs });
-    const operator = { ...access.operator, cluster };
-    const code = await runCli(line.split(' '), {
-      ...ports,
-      connect: () => ({ ...access, operator }),
+    const typed = async (line: string): Promise<string> => {
+      const output = recordingOutput();
+      const ports: CliPorts = portsOf(await world(situation), output);
+      const access = ports.connect();
+      const { observation, nowMs } = situation;
+      const cluster = () => Promise.resolve({ status, observation, nowMs });
+      const operator = { ...access.operator, cluster };
+      const code = await runCli(line.split(' '), {
+        ...ports,
+        connect: () => ({ ...access, operator }),
+      });
+      return `${code} ${output.text()}`;
+    };
+
+    it('has the status that it had', () => {
+      const now = statusOf(viewOf(situation, situation.state!), decide(situation));
+      const lost = takenAway(withoutWords(status), withoutWords(now), ['status']);
+      expect(sentences(lost, 'scripts compare it, tell it as before')).to.deep.equal([]);
     });
-    return `${code} ${output.text()}`;
-  };
 
-  it('has the status that it had', () => {
-    const now = statusOf(viewOf(situation, situation.state!), decide(situation));
-    const lost = takenAway(withoutWords(status), withoutWords(now), ['status']);
-    expect(sentences(lost, 'scripts compare it, tell it as before')).to.deep.equal([]);
+    for (const line of [
+      'status',
+      'status orders',
+      'status orders -o json',
+      'why orders',
+      'events orders',
+      'backups orders',
+      'simulate orders --lose pg1',
+      'plan -f test/golden/specs/moved-primary.yaml',
+      'connect orders',
+    ]) {
+      it(`is understood by pgswarm ${line}`, async () => {
+        expect(await typed(line))
+          .to.match(/^0 /)
+          .and.not.match(/undefined|NaN/);
+      });
+    }
   });
-
-  for (const line of [
-    'status',
-    'status orders',
-    'status orders -o json',
-    'why orders',
-    'events orders',
-    'backups orders',
-    'simulate orders --lose pg1',
-    'plan -f test/golden/specs/moved-primary.yaml',
-    'connect orders',
-  ]) {
-    it(`is understood by pgswarm ${line}`, async () => {
-      expect(await typed(line))
-        .to.match(/^0 /)
-        .and.not.match(/undefined|NaN/);
-    });
-  }
-});
+}

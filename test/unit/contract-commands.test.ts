@@ -2,15 +2,18 @@ import { expect } from 'chai';
 import { commandsOffered, commandsRefused, exitsOffered } from '../contract/commands';
 import { recorded } from '../contract/recorded';
 import { sentences, takenAway } from '../contract/taken-away';
+import { RELEASES } from '../support/releases';
 
-describe('what could be typed before', () => {
-  it('is understood', () => {
-    const refused = commandsRefused(recorded('commands'), commandsOffered());
-    expect(refused).to.deep.equal([]);
-  });
+for (const { version } of RELEASES) {
+  describe(`the command line of ${version}`, () => {
+    it('is understood', () => {
+      const refused = commandsRefused(recorded(version, 'commands'), commandsOffered());
+      expect(refused).to.deep.equal([]);
+    });
 
-  it('ends with the same exit codes', async () => {
-    const other = takenAway(recorded('exits'), await exitsOffered(), ['exit codes']);
-    expect(sentences(other, 'scripts rely on it, leave it as it was')).to.deep.equal([]);
+    it('ends with the same exit codes', async () => {
+      const other = takenAway(recorded(version, 'exits'), await exitsOffered(), ['exit codes']);
+      expect(sentences(other, 'scripts rely on it, leave it as it was')).to.deep.equal([]);
+    });
   });
-});
+}

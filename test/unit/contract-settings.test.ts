@@ -2,25 +2,28 @@ import { expect } from 'chai';
 import { variablesIgnored } from '../contract/environment';
 import { namesOffered } from '../contract/names';
 import { recorded } from '../contract/recorded';
-import { fieldsOffered, fieldsRefused, specRead } from '../contract/spec';
+import { fieldsOffered, fieldsRefused, specsRead } from '../contract/spec';
 import { sentences, takenAway } from '../contract/taken-away';
+import { RELEASES } from '../support/releases';
 
-describe('what could be configured before', () => {
-  it('may be in a cluster file', () => {
-    expect(fieldsRefused(recorded('spec'), fieldsOffered())).to.deep.equal([]);
-  });
+for (const { version } of RELEASES) {
+  describe(`the configuration of ${version}`, () => {
+    it('may be in a cluster file', () => {
+      expect(fieldsRefused(recorded(version, 'spec'), fieldsOffered())).to.deep.equal([]);
+    });
 
-  it('means the same there', () => {
-    const lost = takenAway(recorded('spec-read'), specRead(), ['spec']);
-    expect(sentences(lost, 'read in every-field.yaml what was read before')).to.deep.equal([]);
-  });
+    it('means the same there', () => {
+      const lost = takenAway(recorded(version, 'spec-read'), specsRead(version), ['spec']);
+      expect(sentences(lost, 'existing files must keep their meaning')).to.deep.equal([]);
+    });
 
-  it('means the same in the environment', () => {
-    expect(variablesIgnored(recorded('environment'))).to.deep.equal([]);
-  });
+    it('means the same in the environment', () => {
+      expect(variablesIgnored(recorded(version, 'environment'))).to.deep.equal([]);
+    });
 
-  it('has the same name', () => {
-    const lost = takenAway(recorded('names'), namesOffered());
-    expect(sentences(lost, 'somebody looks for it by that name, keep it')).to.deep.equal([]);
+    it('has the same name', () => {
+      const lost = takenAway(recorded(version, 'names'), namesOffered(version));
+      expect(sentences(lost, 'somebody looks for it by that name, keep it')).to.deep.equal([]);
+    });
   });
-});
+}

@@ -1,0 +1,9 @@
+/** Earlier releases, oldest first. The current code must stay compatible with each of them. */
+export const RELEASES = [
+  { version: '0.1.0', commit: '85c48f7' },
+  // This commit's package.json still contains the version 0.1.0.
+  { version: '0.2.0', commit: 'aa268c9' },
+] as const;
+
+export type Release = (typeof RELEASES)[number];
+export type ReleaseVersion = Release['version'];
