@@ -1,6 +1,7 @@
 /** A file's spec beside the one that is in force: what `apply` would make of it. */
 import { statSync } from 'node:fs';
 import { sourceText } from '../core/history';
+import { isSameSpec } from '../core/spec/compare';
 import { consequencesOf, type Consequence } from '../core/spec/consequences';
 import { hasErrors } from '../core/spec/findings';
 import { NO_CLUSTER, specRecordName } from '../core/names';
@@ -68,7 +69,7 @@ function compare(present: SpecRecord | null, offer: SpecRecord): Proposal {
   }
   const { generation: before, deletion, spec } = present;
   const changes = specChanges(spec, offer.spec);
-  if (changes.length === 0) {
+  if (isSameSpec(spec, offer.spec)) {
     return {
       outcome: 'unchanged',
       before,

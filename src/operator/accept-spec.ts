@@ -1,5 +1,6 @@
 /** The one door into the store for a spec, for `pgswarm apply` and for watched files alike. */
 import { isDeepStrictEqual } from 'node:util';
+import { isSameSpec } from '../core/spec/compare';
 import { type OtherCluster } from '../core/spec/others';
 import { OperatingError } from '../core/errors';
 import { type Followed } from '../core/git/source';
@@ -63,7 +64,7 @@ async function offerOnce(store: Store, offer: SpecOffer): Promise<Acceptance> {
     const message = `the cluster ${cluster} is being deleted; apply it again when it is gone`;
     throw new OperatingError('refused', 'BeingDeleted', message);
   }
-  if (isDeepStrictEqual(present.value.spec, offer.spec)) {
+  if (isSameSpec(present.value.spec, offer.spec)) {
     await remember(store, present, offer);
     return { outcome: 'unchanged', generation };
   }

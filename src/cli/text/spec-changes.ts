@@ -1,15 +1,11 @@
 /** What differs between two specs, by the names of the fields as the user writes them. */
+import { specDifferences, type Difference } from '../../core/spec/compare';
 import { effectOf } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
 import { describeOrder } from '../../core/restore/bootstrap';
 import { type Amounts, type LateSpec, type NodeSelector, type Spec } from '../../core/spec/spec';
 
-export interface SpecChange {
-  readonly path: string;
-  /** null: it was not there. */
-  readonly from: string | null;
-  /** null: it is not there any more. */
-  readonly to: string | null;
+export interface SpecChange extends Difference {
   /** Of a parameter: what brings it into force. */
   readonly effect?: string;
 }
@@ -18,11 +14,17 @@ export interface SpecChange {
 export function specChanges(before: Spec, after: Spec): readonly SpecChange[] {
   const old = new Map(fieldsOf(before));
   const fields = new Map(fieldsOf(after));
-  return [...new Set([...fields.keys(), ...old.keys()])]
+  const formatted = [...new Set([...fields.keys(), ...old.keys()])]
     .map((path) => ({ path, from: old.get(path) ?? null, to: fields.get(path) ?? null }))
     .filter(({ from, to }) => from !== to)
     .map((change) => withEffect(change, before, after));
+  // A section that differs always gets a line, even if the formatted values are equal.
+  const shown = new Set(formatted.map(sectionOf));
+  const others = specDifferences(before, after).filter((each) => !shown.has(sectionOf(each)));
+  return [...formatted, ...others];
 }
+
+const sectionOf = ({ path }: Difference): string | undefined => path.split('.')[1];
 
 const PARAMETER = 'spec.postgres.parameters.';
 
@@ -68,6 +70,8 @@ function fieldsOf(spec: Spec): Field[] {
     ...statedFields('spec.tls', spec.tls ?? {}),
     ['spec.archive.compression', spec.archive.compression],
     ['spec.archive.timeout', formatDuration(spec.archive.timeoutMs)],
+    ...statedFields('spec.archive.remote', spec.archive.remote ?? {}),
+    ...statedFields('spec.sharedStorage', spec.sharedStorage ?? {}),
     ...backupFields(spec.backup),
     ...containerFields(spec),
     ['spec.deletionPolicy', spec.deletionPolicy ?? 'retain'],
@@ -153,10 +157,14 @@ function windowFields({ window }: Spec['update']): Field[] {
   });
 }
 
-/** Those that say something. */
+/** The fields that are not null, including those of nested objects. */
 const statedFields = (at: string, fields: object): Field[] =>
-  Object.entries(fields as Record<string, string | boolean | null>).flatMap(([field, value]) =>
-    value === null ? [] : [[`${at}.${field}`, String(value)]],
+  Object.entries(fields as Record<string, string | boolean | object | null>).flatMap(
+    ([field, value]): Field[] => {
+      if (value === null) return [];
+      const path = `${at}.${field}`;
+      return typeof value === 'object' ? statedFields(path, value) : [[path, String(value)]];
+    },
   );
 
 const lateFields = (at: string, late: LateSpec): Field[] => [

@@ -1,4 +1,5 @@
 /** What a change of the spec brings with it that the steps alone do not say. */
+import { specDifferences } from './compare';
 import { formatDuration } from './quantities';
 import { volumesOf } from './volumes';
 import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
@@ -14,6 +15,7 @@ export function consequencesOf(before: Spec, after: Spec): readonly Consequence[
   const all = [
     ...retentionTightened(before.backup.retention, after.backup.retention),
     ...protectionGivenUp(before, after),
+    ...storageChanged(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
   ];
   return [...all.filter(({ isFinal }) => isFinal), ...all.filter(({ isFinal }) => !isFinal)];
@@ -49,6 +51,18 @@ function protectionGivenUp(before: Spec, after: Spec): readonly Consequence[] {
     ...(isWatched(before) && !isWatched(after)
       ? [mind(`from then on nobody takes over by itself when ${after.primary} is lost`)]
       : []),
+  ];
+}
+
+function storageChanged(before: Spec, after: Spec): readonly Consequence[] {
+  const isChanged = specDifferences(before, after).some(({ path }) =>
+    path.startsWith('spec.sharedStorage.'),
+  );
+  if (!isChanged) return [];
+  return [
+    mind(
+      'pgswarm does not move data on shared storage: the new location must already contain it, and Docker does not change the options of an existing volume',
+    ),
   ];
 }
 

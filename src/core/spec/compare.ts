@@ -1,0 +1,46 @@
+/** Structural comparison of specs. It lists no field names, so it cannot overlook a new field. */
+import { type Spec } from './spec';
+
+export interface Difference {
+  readonly path: string;
+  /** null: the value was absent. */
+  readonly from: string | null;
+  /** null: the value was removed. */
+  readonly to: string | null;
+}
+
+/** Decides whether a spec starts a new generation, for `apply`, `plan`, Git and watched folders. */
+export const isSameSpec = (before: Spec, after: Spec): boolean =>
+  specDifferences(before, after).length === 0;
+
+/** Compares specs as they are stored in JSON. List order is significant; key order is not. */
+export const specDifferences = (before: Spec, after: Spec): readonly Difference[] =>
+  differences('spec', before, after);
+
+function differences(path: string, before: unknown, after: unknown): readonly Difference[] {
+  if (!isContainer(before) || !isContainer(after)) {
+    const [from, to] = [jsonOf(before), jsonOf(after)];
+    return from === to ? [] : [{ path, from, to }];
+  }
+  // A reordered list is one difference, rather than one for each field of each item.
+  const [from, to] = [itemNames(before), itemNames(after)];
+  if (from !== to) return [{ path, from, to }];
+  return Object.keys({ ...after, ...before }).flatMap((key) =>
+    differences(`${path}.${key}`, before[key], after[key]),
+  );
+}
+
+const isContainer = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null;
+
+const jsonOf = (value: unknown): string | null =>
+  value === undefined ? null : JSON.stringify(value);
+
+function itemNames(value: unknown): string | null {
+  if (!Array.isArray(value)) return null;
+  return value
+    .flatMap((item: unknown) =>
+      isContainer(item) && typeof item['name'] === 'string' ? [item['name']] : [],
+    )
+    .join(', ');
+}
