@@ -205,8 +205,8 @@ export const COMMANDS = {
       'pgswarm image build',
       'pgswarm image load',
       'pgswarm image load --to ada@n2,ada@n3',
-      'pgswarm image build --postgres 16 --tag registry.example.com/pgswarm:0.1.0-pg16',
-      'pgswarm image push registry.example.com/pgswarm:0.1.0-pg16',
+      'pgswarm image build --postgres 16 --tag registry.example.com/pgswarm:0.3.0-pg16',
+      'pgswarm image push registry.example.com/pgswarm:0.3.0-pg16',
       'pgswarm image build --from postgis/postgis:17-3.5',
     ],
   },
@@ -215,7 +215,7 @@ export const COMMANDS = {
     summary: 'install the operator, or change its options',
     examples: [
       'pgswarm install --page',
-      'pgswarm install --image registry.example.com/pgswarm:0.1.0',
+      'pgswarm install --image registry.example.com/pgswarm:0.3.0',
       'pgswarm install --git https://git.example.com/team/fleet.git --git-path clusters',
       'pgswarm install --no-page --metrics-port off',
     ],
@@ -230,7 +230,7 @@ export const COMMANDS = {
     summary: 'upgrade the operators or the servers',
     examples: [
       'pgswarm upgrade',
-      'pgswarm upgrade --image registry.example.com/pgswarm:0.2.0',
+      'pgswarm upgrade --image registry.example.com/pgswarm:0.3.0',
       'pgswarm upgrade orders',
     ],
   },
