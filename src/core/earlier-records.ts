@@ -4,6 +4,7 @@
  */
 /* eslint-disable no-restricted-syntax */
 import { type BackupResult } from './backup/task';
+import { withinSizeLimit } from './record-size';
 import { type Spec, type SpecRecord } from './spec/spec';
 import { initialState, type ClusterState, type RoleChange } from './state';
 import { withoutStoredContract, withStoredContract } from './stored-contract';
@@ -56,4 +57,4 @@ export function upgradedRecord(name: string, record: unknown): unknown {
 
 /** A record as it is written, so that an earlier version does not misread it. */
 export const recordToStore = (name: string, record: unknown): unknown =>
-  name.endsWith(STATE) ? withStoredContract(record as ClusterState) : record;
+  name.endsWith(STATE) ? withStoredContract(withinSizeLimit(record as ClusterState)) : record;

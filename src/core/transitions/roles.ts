@@ -15,10 +15,12 @@ import {
   type RoleChange,
   type SyncState,
 } from '../state';
+import { truncate } from '../truncate';
 
 /** Appends to the history, which is bounded. */
 export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>): ClusterState {
-  const events = [...state.events, { ...event, term: state.term }].slice(-EVENTS_MAX);
+  const message = truncate(event.message);
+  const events = [...state.events, { ...event, message, term: state.term }].slice(-EVENTS_MAX);
   return { ...state, events };
 }
 

@@ -1,0 +1,15 @@
+/** Limits the length of messages that are stored or reported. */
+
+export const MESSAGE_MAX_LENGTH = 4000;
+
+const OMISSION = ' […] ';
+
+/** Omits the middle, because a message starts with the cause and ends with the hint. */
+export function truncate(text: string, maxLength = MESSAGE_MAX_LENGTH): string {
+  if (text.length <= maxLength) return text;
+  const half = Math.floor((maxLength - OMISSION.length) / 2);
+  // Do not split a surrogate pair.
+  const head = text.slice(0, half).replace(/[\uD800-\uDBFF]$/, '');
+  const tail = text.slice(-half).replace(/^[\uDC00-\uDFFF]/, '');
+  return `${head}${OMISSION}${tail}`;
+}
