@@ -18,6 +18,8 @@ export interface ProgramOptions {
 
 /** More of a failed program's output helps nobody. */
 const LINES_KEPT = 20;
+/** A long statement that is quoted after an error must not displace the error and its hint. */
+const DIAGNOSIS = /\bERROR: |^HINT: /;
 
 export const programPath = (binDirectory: string, name: string): string =>
   binDirectory === '' ? name : join(binDirectory, name);
@@ -66,7 +68,9 @@ export async function runProgram(
     if (line.trim() === '') return;
     options.onLine?.(line);
     lines.push(line);
-    if (lines.length > LINES_KEPT) lines.shift();
+    if (lines.length <= LINES_KEPT) return;
+    const oldest = lines.findIndex((each, at) => at >= LINES_KEPT / 2 || !DIAGNOSIS.test(each));
+    lines.splice(oldest, 1);
   };
   // PostgreSQL's programs write a line in pieces, each of which may come alone.
   let begun = '';

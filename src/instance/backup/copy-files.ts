@@ -184,7 +184,8 @@ async function survey(root: string, below: string): Promise<Surveyed> {
     if (entry.isDirectory() || (entry.isSymbolicLink() && below === TABLESPACES)) {
       const inner = await survey(root, path);
       directories.push(path, ...inner.directories);
-      files.push(...inner.files);
+      // Spreading a large directory into arguments would overflow the stack.
+      for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) {
       const found = await unlessGone(stat(join(root, path)));
       if (found !== null) files.push({ path, bytes: found.size });

@@ -28,6 +28,7 @@ export async function requireRoom(path: string, wanted: RoomWanted): Promise<voi
 
 /** The error that ends a backup which turned out larger than expected; null while all is well. */
 export async function findRoomTrouble(path: string, what: string): Promise<OperatingError | null> {
+  // If the volume is failing, the backup's own writes report the error.
   const free = await freeBytes(path).catch(() => Infinity);
   if (free >= RESERVE_BYTES) return null;
   const message =

@@ -1,6 +1,12 @@
 /** What keeps a backup from being taken, in words on which a person can act. */
 import { explainFailure } from '../../adapters/postgres/failures';
 import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+import { truncate } from '../../core/truncate';
+
+export const COMPLAINTS_MAX = 1000;
+const LINE_MAX_LENGTH = 400;
+const HINT_MAX_LENGTH = 300;
+const STATEMENT = /(Query|Command) was: /;
 
 interface KnownFailure {
   readonly pattern: RegExp;
@@ -11,6 +17,12 @@ interface KnownFailure {
 
 /** The first that matches. Messages are English: programs run with `LC_ALL=C.UTF-8`. */
 const KNOWN: readonly KnownFailure[] = [
+  {
+    pattern: /out of shared memory/,
+    kind: 'refused',
+    reason: 'LockTableFull',
+    advice: 'a dump locks every table: raise max_locks_per_transaction in spec.postgres.parameters',
+  },
   {
     pattern: /standby was promoted during online backup/,
     kind: 'stale',
@@ -116,7 +128,9 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const isAbort = error instanceof Error && error.name === 'AbortError';
   if (isExplained || isAbort) return error;
   const words = complaintsOf(messageOf(error));
-  const known = KNOWN.find(({ pattern }) => pattern.test(words));
+  // Classify the complete output, except statements: a table name could match any pattern.
+  const causes = errorLines(messageOf(error)).filter((line) => !STATEMENT.test(line));
+  const known = KNOWN.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
     const failure = new OperatingError('transient', 'ProgramFailed', words, error);
     return explainFailure(failure, { attempted, otherwise: 'BackupFailed' });
@@ -125,13 +139,19 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   return new OperatingError(kind, reason, `${attempted}: ${words} (${advice})`, error);
 }
 
-/** What a program has said, without its progress, its warnings and its name on every line. */
-export function complaintsOf(words: string): string {
-  const lines = words.split('\n').filter((line) => !/^\s*\d+\/\d+ kB/.test(line));
-  const complaints = lines.filter((line) => !/^(\w+: )?(warning|notice|hint)/i.test(line));
-  const chosen = complaints.length > 0 ? complaints : lines;
-  return chosen
+/** A program's errors in at most COMPLAINTS_MAX characters, ending with the server's last hint. */
+export function complaintsOf(output: string): string {
+  const errors = errorLines(output).map((line) => truncate(line, LINE_MAX_LENGTH));
+  const hint = output.split('\n').findLast((line) => line.startsWith('HINT: '));
+  const hints = hint === undefined ? [] : [truncate(hint, HINT_MAX_LENGTH)];
+  return truncate([...new Set([...errors, ...hints])].join('; '), COMPLAINTS_MAX);
+}
+
+/** Omits progress reports, warnings, hints and the program's name. */
+function errorLines(output: string): readonly string[] {
+  const lines = output.split('\n').filter((line) => !/^\s*\d+\/\d+ kB/.test(line));
+  const errors = lines.filter((line) => !/^(\w+: )?(warning|notice|hint)/i.test(line));
+  return (errors.length > 0 ? errors : lines)
     .map((line) => line.replace(/^pg_\w+: (error: |detail: )?/, '').trim())
-    .filter((line) => line !== '')
-    .join('; ');
+    .filter((line) => line !== '');
 }

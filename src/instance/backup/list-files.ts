@@ -6,7 +6,7 @@ import { OperatingError } from '../../core/errors';
 import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
 
 /** A command line holds as much. */
-const NAMES_AT_ONCE = 500;
+export const NAMES_AT_ONCE = 500;
 
 /**
  * All files of a folder. Of those in `known`, by their path, the SHA-256 is taken from there: it
@@ -63,7 +63,8 @@ async function walk(folder: string, below: string): Promise<Walked> {
     if (entry.isDirectory()) {
       const inner = await walk(folder, path);
       directories.push(path, ...inner.directories);
-      files.push(...inner.files);
+      // Spreading a large directory into arguments would overflow the stack.
+      for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) files.push(path);
     else {
       const message = `${join(folder, path)} is neither a file nor a directory: it is not backed up`;

@@ -3,6 +3,7 @@ import { type Log } from '../../adapters/log';
 import { type LoadOrder, type LoadWork } from '../../core/backup/load';
 import { messageOf } from '../../core/errors';
 import { type Machine } from '../../core/postgres/settings';
+import { truncate } from '../../core/truncate';
 import { type BackupCatalogue } from './catalogue';
 import { loadDump } from './load-dump';
 
@@ -40,7 +41,7 @@ export class Loads {
     const { machine, binDirectory, catalogue, log } = this.#options;
     const { id, backup, database } = order;
     const say = (state: LoadWork['state'], words: string): void => {
-      this.#work = { id, state, words };
+      this.#work = { id, state, words: truncate(words) };
     };
     log.info('Loading a dump begins', { backup, database });
     say('running', 'it begins');

@@ -18,7 +18,7 @@ import { ENTRY_FILE, HBA_FILE, type Machine } from '../../core/postgres/settings
 import { renderThrowawayHba } from '../../core/restore/throwaway-settings';
 import { DATA, type BackupCatalogue, type StoredBackup } from './catalogue';
 import { DATABASES_FILE, GLOBALS, type DumpedDatabase } from './dump';
-import { complaintsOf } from './failures';
+import { COMPLAINTS_MAX, complaintsOf } from './failures';
 import { requireRoom } from './disk-space';
 import { restoreDatabase } from './restore-database';
 
@@ -29,7 +29,6 @@ export interface TryOptions {
   readonly signal: AbortSignal;
 }
 
-export const COMPLAINTS_MAX = 1000;
 /** No other program listens in the directory: any will do. */
 const PORT = 5432;
 const TIMEOUT_MS = 60_000;
@@ -197,7 +196,7 @@ async function restoreOne({ folder, name }: DumpedDatabase, trial: Trial): Promi
     const words = messageOf(error);
     const isAnswer = error instanceof OperatingError && error.code === 'ProgramFailed';
     if (!isAnswer || ELSEWHERE.test(words)) throw error;
-    return complaintsOf(words).slice(0, COMPLAINTS_MAX);
+    return complaintsOf(words);
   }
 }
 

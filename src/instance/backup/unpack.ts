@@ -1,13 +1,11 @@
 /** Makes a data directory of a backup, or of a full backup and its increments. */
-import { lstat, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { explainFailure } from '../../adapters/postgres/failures';
 import { runProgram } from '../../adapters/postgres/programs';
 import { adoptMap } from '../../adapters/postgres/tablespaces';
 import { isOfDataDirectory } from '../../core/backup/backup';
-import { parseManifest } from '../../core/backup/manifest';
-import { bytesOf } from '../../core/backup/stored-list';
 import { OperatingError } from '../../core/errors';
 import { DATA, MANIFEST, type StoredBackup } from './catalogue';
 import { requireRoom } from './disk-space';
@@ -137,8 +135,13 @@ export async function unpackFiles(
 /** What its files take when they are unpacked; the WAL is never packed, and not in the manifest. */
 export async function unpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
   if (backup.format === 'plain') return backup.bytes;
-  const manifest = parseManifest(await readFile(join(directory, DATA, MANIFEST), 'utf8'));
-  return bytesOf(manifest.files) + backup.bytes;
+  // PostgreSQL writes one line per file. Parsing the whole manifest would block the event loop.
+  const manifest = await open(join(directory, DATA, MANIFEST));
+  let { bytes } = backup;
+  for await (const line of manifest.readLines()) {
+    for (const [, size] of line.matchAll(/"Size": *(\d+)/g)) bytes += Number(size);
+  }
+  return bytes;
 }
 
 /** What a chain takes while it is put together. */

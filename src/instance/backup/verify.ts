@@ -15,8 +15,8 @@ import { type Machine } from '../../core/postgres/settings';
 import { endBeforeHeader } from '../../core/postgres/wal-page';
 import { DATA, type BackupCatalogue, type StoredBackup } from './catalogue';
 import { complaintsOf, explainBackupFailure } from './failures';
-import { hashFiles } from './list-files';
-import { COMPLAINTS_MAX, tryDump } from './try-dump';
+import { hashFiles, NAMES_AT_ONCE } from './list-files';
+import { tryDump } from './try-dump';
 import { requireRoom } from './disk-space';
 import { unpackedBytes, unpackFiles } from './unpack';
 
@@ -62,13 +62,20 @@ async function findDamage(
 ): Promise<string | null> {
   if (isOfDataDirectory(backup.method) && backup.format === 'plain') return null;
   const { files } = await catalogue.listOf(backup.id);
-  for (const { path, sha256 } of files) {
+  for (let at = 0; at < files.length; at += NAMES_AT_ONCE) {
+    const batch = files.slice(at, at + NAMES_AT_ONCE);
     try {
-      const found = (await hashFiles(directory, [path], signal)).get(path);
-      if (found?.sha256 !== sha256) return `${path} is not what was written`;
+      const found = await hashFiles(
+        directory,
+        batch.map(({ path }) => path),
+        signal,
+      );
+      const changed = batch.find(({ path, sha256 }) => found.get(path)?.sha256 !== sha256);
+      if (changed !== undefined) return `${changed.path} is not what was written`;
     } catch (error) {
-      signal.throwIfAborted();
-      return `${path} cannot be read: ${messageOf(error)}`;
+      // If sha256sum could not start or was killed, the backup may be intact.
+      if (!(error instanceof OperatingError) || !error.message.includes(directory)) throw error;
+      return `could not read a file: ${complaintsOf(error.message)}`;
     }
   }
   return null;
@@ -111,7 +118,7 @@ export async function compareWithManifest(
   } catch (error) {
     const isAnswer = error instanceof OperatingError && /^pg_\w+: /.test(error.message);
     if (!isAnswer || signal.aborted) throw error;
-    return complaintsOf(error.message).slice(0, COMPLAINTS_MAX);
+    return complaintsOf(error.message);
   }
 }
 
