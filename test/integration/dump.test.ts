@@ -14,10 +14,12 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { slotOf } from '../../src/adapters/postgres/subscriptions';
 import { type CataloguedBackup, type Verification } from '../../src/core/backup/backup';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs } from './support/instance-process';
+import { messageOf } from '../../src/core/errors';
 import { describeInTurn } from '../support/turns';
 
 /** Everything that has to come back, as one text. */
@@ -110,6 +112,86 @@ describeInTurn(1, 'dumps', function () {
       database,
     );
   };
+
+  it('restore tables that their owner may not write to, with unchanged privileges', async () => {
+    server.sql('create role archivist');
+    server.sql('create database books owner archivist');
+    server.sql(
+      `create schema private;
+       create table private.hidden (n serial);
+       insert into private.hidden select from generate_series(1, 5);
+       alter table private.hidden owner to archivist;
+       create table jobs (command text);
+       set role archivist;
+       create schema "Old";
+       create function is_confined() returns boolean language sql as $$
+         select not has_schema_privilege('private', 'usage')
+            and not has_table_privilege('public.jobs', 'insert') $$;
+       create table "Old".closed (n serial check (is_confined()));
+       insert into "Old".closed select from generate_series(1, 10);
+       revoke all on "Old".closed, "Old".closed_n_seq from archivist;
+       revoke all on function is_confined from public, archivist;
+       revoke all on schema "Old" from archivist`,
+      'books',
+    );
+    const definitions = (): string =>
+      server
+        .run('pg_dump', ['-h', server.home, '-p', `${server.port}`, '-U', 'postgres', 'books'])
+        .replaceAll(/^\\(un)?restrict .*$/gm, '');
+    const before = definitions();
+    const { id } = await dump();
+    expect(await problemOf(id)).to.equal(null);
+    server.sql('truncate "Old".closed, private.hidden', 'books');
+    await backups.run({ kind: 'load', id, database: 'books', replace: true });
+    expect(server.sql('select count(*), sum(n) from "Old".closed', 'books')).to.equal('10|55');
+    expect(definitions()).to.equal(before);
+    server.sql('drop database books');
+  });
+
+  it('replace a database only after its subscriptions and slots are dropped', async () => {
+    server.sql('alter system set wal_level = logical');
+    server.stop();
+    server.start();
+    server.sql('create database feed');
+    const sql = (text: string): string => server.sql(text, 'feed');
+    const { systemIdentifier } = server;
+    const slot = slotOf(
+      { cluster: 'orders', systemIdentifier },
+      { database: 'feed', name: 'sales' },
+    );
+    const source = `connection 'host=${server.home} port=${server.port} user=postgres dbname=postgres' publication p`;
+    for (const [name, slotName] of Object.entries({ sales: slot, manual: 'manual' })) {
+      server.sql(`select pg_create_logical_replication_slot('${slotName}', 'pgoutput')`);
+      sql(
+        `create subscription ${name} ${source} with (connect = false, slot_name = '${slotName}')`,
+      );
+    }
+    sql("select pg_create_logical_replication_slot('reader', 'pgoutput')");
+    sql('create table t as select 1 as n');
+    // The view is refreshed after the subscriptions are restored, and fails without the role.
+    sql("create role needed; create materialized view v as select 'needed'::text::regrole::text");
+    const { id } = await dump();
+    sql('insert into t values (2); drop role needed');
+    const load = (): Promise<string> =>
+      backups
+        .run({ kind: 'load', id, database: 'feed', replace: true })
+        .then(() => 'loaded', messageOf);
+
+    const refusal = await load();
+    expect(refusal).to.include('subscription manual, subscription sales, replication slot reader');
+    for (const [hint] of refusal.matchAll(/DROP SUBSCRIPTION "\w+"|SELECT \w+\('\w+'\)/g))
+      sql(hint);
+    expect(await load()).to.include('role "needed" does not exist');
+    expect(sql('select sum(n) from t')).to.equal('3');
+
+    sql('create role needed');
+    expect(await load()).to.equal('loaded');
+    expect(sql('select sum(n) from t')).to.equal('1');
+    expect(sql('select subname, subenabled from pg_subscription')).to.equal('manual|f');
+    expect(sql("select count(*) from pg_database where datname like 'pgswarm%'")).to.equal('0');
+    sql('alter subscription manual set (slot_name = none); drop subscription manual');
+    server.sql('drop database feed');
+  });
 
   it('bring back each database as it was, templates too', async () => {
     server.sql('create role clerk login; create role reader; grant reader to clerk');

@@ -1,5 +1,12 @@
 /** `pgswarm load`: a database of a dump is put into the running primary. */
-import { describeLoad, type LoadRequest, type LoadResult } from '../../core/backup/load';
+import {
+  describeLoad,
+  replicationObstacle,
+  type LoadRequest,
+  type LoadResult,
+} from '../../core/backup/load';
+import { isBackupId } from '../../core/backup/names';
+import { type Spec } from '../../core/spec/spec';
 import { type Status } from '../../core/status';
 import { type ClusterState } from '../../core/state';
 import { loadRequested } from '../../core/transitions/backups';
@@ -8,6 +15,7 @@ import { confirm } from '../confirm';
 import { DONE, refusal, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { fileWish } from '../record';
+import { loadFileHint } from '../text/local-file-hints';
 import { goesOn, waitFor } from '../wait';
 
 export interface LoadOptions {
@@ -26,7 +34,8 @@ export async function run(
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const database = options.database ?? spec.postgres.database;
   const { status } = await loadCluster(ports, cluster);
-  refuseUnknown(status, backup);
+  refuseUnknown(status, backup, database);
+  refuseSubscribed(spec, database);
   const replace = options.replace ?? false;
   if (options.yes !== true) {
     const loss = replace
@@ -51,8 +60,10 @@ export async function run(
   return DONE;
 }
 
-function refuseUnknown({ cluster, backups, primary }: Status, id: string): void {
-  const see = `See: pgswarm backups ${cluster}`;
+function refuseUnknown({ cluster, backups, primary }: Status, id: string, database: string): void {
+  const see = isBackupId(id)
+    ? `See: pgswarm backups ${cluster}`
+    : loadFileHint(cluster, id, database);
   const found = backups.find((each) => each.id === id);
   if (found === undefined) throw refusal('BackupUnknown', `There is no backup ${id}. ${see}`);
   if (found.method !== 'dump') {
@@ -60,8 +71,19 @@ function refuseUnknown({ cluster, backups, primary }: Status, id: string): void 
     throw refusal('MethodUnsuitable', sentence);
   }
   if (primary === null || found.on.includes(primary)) return;
-  const sentence = `${id} is on ${found.on.join(', ')}, and not on the primary ${primary} yet: it is copied there by itself. Try again in a while`;
-  throw refusal('BackupElsewhere', sentence);
+  const hint =
+    found.problem === null && found.isUnverified !== true
+      ? `Verified dumps are copied automatically. Retry later, and check for copy failures with: pgswarm status ${cluster}`
+      : `It is not copied because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To try this dump anyway, first promote a server that has it.`;
+  const location = `${id} is on ${found.on.join(', ')}, and not on the primary ${primary}`;
+  throw refusal('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
+}
+
+/** Applies to a new database too: the subscription would copy rows into it during the load. */
+function refuseSubscribed({ subscriptions = [] }: Spec, database: string): void {
+  const names = subscriptions.filter((each) => each.database === database).map(({ name }) => name);
+  const obstacle = replicationObstacle(database, names, []);
+  if (obstacle !== null) throw refusal('DatabaseReplicated', obstacle);
 }
 
 function refuseUnfit({ cluster, primary, paused, load }: ClusterState): void {

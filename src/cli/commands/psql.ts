@@ -9,10 +9,11 @@ import { type TrialTask } from '../../core/restore/trial';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { readSpec, readState } from '../cluster';
-import { refusal, type ExitCode } from '../exit';
+import { FAILED, refusal, type ExitCode } from '../exit';
 import { type ExecutionStreams } from '../operator/docker-exec';
 import { askLeader } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
+import { psqlFileHint } from '../text/local-file-hints';
 import { SESSION_ATTRIBUTES, type SessionRole } from '../text/uri';
 
 export interface PsqlOptions {
@@ -40,8 +41,9 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   args: readonly string[],
-  { role, preview, superuser }: PsqlOptions,
+  options: PsqlOptions,
 ): Promise<ExitCode> {
+  const { role, preview, superuser } = options;
   const access = ports.connect();
   const { store } = access;
   const { spec } = (await readSpec(store, cluster)).value;
@@ -71,7 +73,25 @@ export async function run(
   const command = ['sh', '-c', RUN_PSQL, 'psql', ...args];
   // psql's own exit codes are passed on.
   const streams = ownStreams();
-  return (await access.execute({ command, environment, streams, user: USER })) as ExitCode;
+  const code = await access.execute({ command, environment, streams, user: USER });
+  if (code === FAILED) noteLocalFiles(ports, cluster, args, options);
+  return code as ExitCode;
+}
+
+function noteLocalFiles(
+  { output }: CliPorts,
+  cluster: string,
+  args: readonly string[],
+  { role, preview, superuser }: PsqlOptions,
+): void {
+  const command = [
+    `pgswarm psql ${cluster}`,
+    ...(role === 'rw' ? [] : [`--role ${role}`]),
+    ...(preview === true ? ['--preview'] : []),
+    ...(superuser === true ? ['--superuser'] : []),
+  ];
+  const hint = psqlFileHint(command.join(' '), args);
+  if (hint !== null) output.note(hint);
 }
 
 /** libpq's variables, so that every argument of psql stays the user's. */

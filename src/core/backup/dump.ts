@@ -74,6 +74,9 @@ export const restoreArguments = (
 /** A line of `pg_restore --list`: its number, two object ids, and what it is. */
 const ENTRY = /^\d+; \d+ \d+ (.*)$/;
 
+/** The type, schema, name and owner in a line of `pg_restore --list`. */
+export const entryOf = (line: string): string | undefined => ENTRY.exec(line)?.[1];
+
 /**
  * Which entries of a dump's data only a superuser may write: large objects, and the `superusers`, tables and
  * sequences that belong to one.
@@ -84,7 +87,7 @@ export function rowsOfSuperusers(
 ): { readonly superusers: readonly string[]; readonly others: readonly string[] } {
   const theirs = new Set(superusers);
   const entries = list.split('\n').flatMap((line) => {
-    const [, entry] = ENTRY.exec(line) ?? [];
+    const entry = entryOf(line);
     return entry === undefined
       ? []
       : [{ line, isTheirs: theirs.has(entry) || /^BLOB/.test(entry) }];

@@ -3,6 +3,7 @@
  * at most: whoever does not know how it ended must not begin again, for people write into what was
  * loaded.
  */
+import { quotedName } from '../postgres/declared';
 import { type BackupWork } from './task';
 
 export interface LoadRequest {
@@ -53,6 +54,35 @@ export const describeLoad = ({
   backup,
 }: Pick<LoadRequest, 'database' | 'backup'>): string =>
   `database ${database} from backup ${backup}`;
+
+/** Why logical replication prevents loading a database, with a hint; null if it does not. */
+export function replicationObstacle(
+  database: string,
+  subscriptions: readonly string[],
+  slots: readonly string[],
+): string | null {
+  const users = [
+    ...subscriptions.map((name) => `subscription ${name}`),
+    ...slots.map((name) => `replication slot ${name}`),
+  ];
+  if (users.length === 0) return null;
+  const sentences = [
+    `could not load database ${database}: it is used by ${users.join(', ')}, and logical replication cannot continue from a dump.`,
+  ];
+  if (subscriptions.length > 0) {
+    const drop = subscriptions.map((name) => `DROP SUBSCRIPTION ${quotedName(name)}`).join('; ');
+    sentences.push(
+      `Remove declared subscriptions from spec.subscriptions and apply the file; drop any others in that database (${drop}).`,
+    );
+  }
+  if (slots.length > 0) {
+    const drop = slots.map((name) => `pg_drop_replication_slot('${name}')`).join(', ');
+    sentences.push(
+      `Remove the subscription that reads each slot, or stop its consumer and drop the slot (SELECT ${drop}).`,
+    );
+  }
+  return `${sentences.join(' ')} Then repeat the load, truncate the subscribed tables on the subscriber, and subscribe again.`;
+}
 
 /**
  * Under which a database is kept while the new one is made. PostgreSQL's names have 63 bytes, so it

@@ -14,12 +14,15 @@ import {
   IS_TEMPLATE,
   quoteName,
 } from '../../adapters/postgres/sql';
+import { slotOf } from '../../adapters/postgres/subscriptions';
+import { type Backup } from '../../core/backup/backup';
 import { describeLoad, keptName, type LoadOrder } from '../../core/backup/load';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type Machine } from '../../core/postgres/settings';
 import { DATA, type BackupCatalogue } from './catalogue';
 import { DATABASES_FILE, type DumpedDatabase } from './dump';
-import { explainBackupFailure } from './failures';
+import { complaintsOf, explainBackupFailure } from './failures';
+import { dropRestoredSubscriptions, refuseIfReplicated } from './load-replication';
 import { restoreDatabase } from './restore-database';
 
 export interface LoadOptions {
@@ -65,8 +68,8 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
     if (isThere && !order.replace) {
       refuse('DatabaseExists', 'it exists. It is replaced with --replace, and with nothing else');
     }
-    if (isThere) await replace(connection, order, { folder, ...options });
-    else await make(connection, order, { folder, ...options });
+    const restoring = { ...options, folder, backup: await catalogue.get(order.backup) };
+    await (isThere ? replace : make)(connection, order, restoring);
   } catch (error) {
     signal.throwIfAborted();
     throw explainBackupFailure(error, attempted);
@@ -94,11 +97,20 @@ async function folderOf(
 
 interface Restoring extends LoadOptions {
   readonly folder: string;
+  readonly backup: Backup;
 }
 
 async function restore(
+  connection: LocalConnection,
   database: string,
-  { folder, machine: { socketDirectory, port }, binDirectory, signal, onProgress }: Restoring,
+  {
+    folder,
+    backup,
+    machine: { socketDirectory, port },
+    binDirectory,
+    signal,
+    onProgress,
+  }: Restoring,
 ): Promise<void> {
   onProgress('pg_restore writes it');
   await restoreDatabase(folder, {
@@ -109,6 +121,12 @@ async function restore(
     binDirectory,
     signal,
   });
+  // A dump has no replication position. Declared subscriptions are recreated from the spec instead.
+  await dropRestoredSubscriptions(
+    connection,
+    { socketDirectory, port, database },
+    ({ name, slot }) => slot === slotOf(backup, { name, database }),
+  );
 }
 
 /** Whose the database is that a failure leaves, is not certain enough to remove it. */
@@ -118,7 +136,7 @@ async function make(
   restoring: Restoring,
 ): Promise<void> {
   try {
-    await restore(order.database, restoring);
+    await restore(connection, order.database, restoring);
   } catch (error) {
     restoring.signal.throwIfAborted();
     const explained = explainBackupFailure(error, attemptOf(order));
@@ -143,21 +161,30 @@ async function replace(
   const open = async (): Promise<void> => {
     await run(`alter database ${quoteName(database)} allow_connections true`);
   };
+  await refuseIfReplicated(connection, database);
   restoring.onProgress('the sessions in it are ended');
   await run(`alter database ${quoteName(database)} allow_connections false`);
   try {
     await connection.query(END_SESSIONS, { values: [database], timeoutMs: TIMEOUT_MS });
+    // A session may have created a subscription or slot since the first check.
+    await refuseIfReplicated(connection, database);
     await run(`alter database ${quoteName(database)} rename to ${quoteName(kept)}`);
   } catch (error) {
     await open();
     throw error;
   }
   try {
-    await restore(database, restoring);
+    await restore(connection, database, restoring);
   } catch (error) {
-    await drop(connection, database);
-    await run(`alter database ${quoteName(kept)} rename to ${quoteName(database)}`);
-    await open();
+    try {
+      await dropRestoredSubscriptions(connection, { ...restoring.machine, database });
+      await drop(connection, database);
+      await run(`alter database ${quoteName(kept)} rename to ${quoteName(database)}`);
+      await open();
+    } catch (rollbackError) {
+      const message = `could not load database ${database}: ${complaintsOf(messageOf(error))}. The rollback also failed: ${messageOf(rollbackError)}. The previous database was kept as ${kept}, with ALLOW_CONNECTIONS false`;
+      throw new OperatingError('refused', 'OldDatabaseKept', message, error);
+    }
     throw error;
   }
   await drop(connection, kept).catch((error: unknown) => {

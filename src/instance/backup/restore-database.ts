@@ -16,8 +16,14 @@ import {
   SUPERUSERS_DATA,
 } from '../../adapters/postgres/sql';
 import { type ProgramOptions } from '../../adapters/postgres/programs';
-import { restoreArguments, rowsOfSuperusers, type RestoreSection } from '../../core/backup/dump';
+import {
+  entryOf,
+  restoreArguments,
+  rowsOfSuperusers,
+  type RestoreSection,
+} from '../../core/backup/dump';
 import { ROWS_ROLE } from '../../core/names';
+import { DATA_IN_CLOSED_SCHEMAS, GRANT_OWNER_PRIVILEGES } from './row-privileges';
 
 export interface RestoreOptions extends ProgramOptions {
   /** Of the server. */
@@ -29,7 +35,9 @@ export interface RestoreOptions extends ProgramOptions {
   readonly withRows: boolean;
 }
 
-const TIMEOUT_MS = 60_000;
+/** One statement may change the privileges of every table. */
+const TIMEOUT_MS = 10 * 60_000;
+const DEPENDENT_OBJECTS_STILL_EXIST = '2BP01';
 const PASSWORD_BYTES = 24;
 
 export async function restoreDatabase(directory: string, options: RestoreOptions): Promise<void> {
@@ -93,11 +101,37 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
       await restore(directory, password === undefined ? part : { ...part, password }, options);
     };
     await write('superusers', parts.superusers);
-    await withRowsRole(connection, database, (password) => write('others', parts.others, password));
+    await withRowsRole(connection, database, (password) =>
+      writeAsOwners(connection, parts.others, (lines) => write('others', lines, password)),
+    );
   } finally {
     connection.close();
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+/**
+ * Schemas that no owner may use are opened last. Only the constraints of their own tables then run
+ * with access to them, as they do for any role that inserts into those tables.
+ */
+async function writeAsOwners(
+  connection: LocalConnection,
+  lines: readonly string[],
+  write: (lines: readonly string[]) => Promise<void>,
+): Promise<void> {
+  const limit = { timeoutMs: TIMEOUT_MS };
+  await connection.query(GRANT_OWNER_PRIVILEGES, limit);
+  const closed = await connection.query<{ schema: string; entry: string }>(
+    DATA_IN_CLOSED_SCHEMAS,
+    limit,
+  );
+  const entries = new Set(closed.map(({ entry }) => entry));
+  const isClosed = (line: string): boolean => entries.has(entryOf(line) ?? '');
+  await write(lines.filter((line) => !isClosed(line)));
+  for (const name of new Set(closed.map(({ schema }) => schema))) {
+    await connection.query(`grant usage on schema ${quoteName(name)} to ${ROWS_ROLE}`, limit);
+  }
+  await write(lines.filter(isClosed));
 }
 
 /** A role for this one time. One that an interrupted restore has left is used again. */
@@ -116,9 +150,10 @@ async function withRowsRole(
     await run(`drop owned by ${ROWS_ROLE}`);
     try {
       await run(`drop role ${ROWS_ROLE}`);
-    } catch {
+    } catch (error) {
       // Something of it is in another database, from a restore that was interrupted there.
       await run(`alter role ${ROWS_ROLE} nologin password null`);
+      if ((error as { code?: unknown }).code !== DEPENDENT_OBJECTS_STILL_EXIST) throw error;
     }
   };
   const isThere = async (): Promise<boolean> =>

@@ -1,0 +1,33 @@
+/** Hints for commands that were given a local file, which the containers in the Swarm cannot read. */
+
+const STANDARD_INPUT: readonly string[] = ['-', '/dev/stdin'];
+/** psql's `-f` or `--file`, possibly after flags that take no value, and an attached file name. */
+const FILE_OPTION = /^(?:(-[01aAbeEHnqsStwWxXz]*f)|--file(?:=|$))(.*)$/s;
+
+const quoted = (word: string): string =>
+  /^[\w./:=@,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+
+export function loadFileHint(cluster: string, file: string, database: string): string {
+  const psql = `pgswarm psql ${cluster} -- -d ${quoted(database)} -v ON_ERROR_STOP=1`;
+  const command = (): string => {
+    if (file.endsWith('.sql')) return `${psql} < ${quoted(file)}`;
+    if (file.endsWith('.sql.gz')) return `gzip -dc ${quoted(file)} | ${psql}`;
+    return `pg_restore --no-owner --no-acl -f - ${quoted(file)} | ${psql}`;
+  };
+  return `pgswarm load takes the id of a backup, not a file. To restore a local file into an existing database, run:\n  ${command()}`;
+}
+
+/** Rewrites `command -- args` to use standard input. Returns null if the arguments name no file. */
+export function psqlFileHint(command: string, args: readonly string[]): string | null {
+  const files: string[] = [];
+  const rewritten: string[] = [];
+  const remaining = [...args];
+  for (let arg = remaining.shift(); arg !== undefined; arg = remaining.shift()) {
+    const [, flags = '-f', attached] = FILE_OPTION.exec(arg) ?? [];
+    const file = attached === '' ? remaining.shift() : attached;
+    rewritten.push(...(file === undefined ? [quoted(arg)] : [flags, '-']));
+    if (file !== undefined && !STANDARD_INPUT.includes(file)) files.push(quoted(file));
+  }
+  if (files.length === 0) return null;
+  return `psql runs in the Swarm and cannot read local files. Use standard input instead:\n  cat ${files.join(' ')} | ${command} -- ${rewritten.join(' ')}`;
+}

@@ -1,0 +1,49 @@
+/** Subscriptions and logical replication slots of a database that is loaded from a dump. */
+import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import { quoteName } from '../../adapters/postgres/sql';
+import { replicationObstacle } from '../../core/backup/load';
+import { OperatingError } from '../../core/errors';
+
+interface Subscription {
+  readonly name: string;
+  readonly slot: string | null;
+}
+
+const timeoutMs = 60_000;
+const SUBSCRIPTIONS = `
+select subname as name, subslotname as slot
+  from pg_subscription join pg_database d on d.oid = subdbid where datname = $1 order by 1`;
+const SLOTS = 'select slot_name as name from pg_replication_slots where database = $1 order by 1';
+
+/** DROP DATABASE fails on subscriptions and active slots, and silently drops inactive slots. */
+export async function refuseIfReplicated(
+  connection: LocalConnection,
+  database: string,
+): Promise<void> {
+  const names = async (query: string): Promise<readonly string[]> => {
+    const rows = await connection.query<{ name: string }>(query, { values: [database], timeoutMs });
+    return rows.map(({ name }) => name);
+  };
+  const obstacle = replicationObstacle(database, await names(SUBSCRIPTIONS), await names(SLOTS));
+  if (obstacle !== null) throw new OperatingError('refused', 'DatabaseReplicated', obstacle);
+}
+
+/** Drops the disabled subscriptions that pg_restore created, without contacting their publishers. */
+export async function dropRestoredSubscriptions(
+  connection: LocalConnection,
+  address: Required<LocalAddress>,
+  isSelected: (subscription: Subscription) => boolean = () => true,
+): Promise<void> {
+  const values = [address.database];
+  const found = await connection.query<Subscription>(SUBSCRIPTIONS, { values, timeoutMs });
+  const inDatabase = new LocalConnection(address);
+  try {
+    for (const subscription of found.filter(isSelected)) {
+      const name = quoteName(subscription.name);
+      await inDatabase.query(`alter subscription ${name} set (slot_name = none)`, { timeoutMs });
+      await inDatabase.query(`drop subscription ${name}`, { timeoutMs });
+    }
+  } finally {
+    inDatabase.close();
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Privileges that the role that restores rows needs in addition to those of the table owners. They
+ * are granted directly to that role, so `DROP OWNED` leaves the privileges as they were dumped.
+ * `pg_write_all_data` is not an option: it includes the tables of superusers.
+ */
+import { ROWS_ROLE } from '../../core/names';
+
+/** Grants what the owners have revoked from themselves, and could grant themselves again. */
+export const GRANT_OWNER_PRIVILEGES = `
+do $$
+declare
+  loader constant name := '${ROWS_ROLE}';
+  owners constant oid[] := array(
+    select oid from pg_roles where not rolsuper and pg_has_role(loader, oid, 'usage'));
+  privilege text;
+begin
+  for privilege in
+    select format('select, insert on table %s', oid::regclass) from pg_class
+     where relkind in ('r', 'p') and relowner = any (owners)
+       and not (has_table_privilege(loader, oid, 'insert') and has_table_privilege(loader, oid, 'select'))
+    union all
+    select format('update on sequence %s', oid::regclass) from pg_class
+     where relkind = 'S' and relowner = any (owners) and not has_table_privilege(loader, oid, 'update')
+    union all
+    select format('execute on routine %s', oid::regprocedure) from pg_proc
+     where proowner = any (owners) and not has_function_privilege(loader, oid, 'execute')
+    union all
+    select format('usage on schema %I', nspname) from pg_namespace
+     where nspowner = any (owners) and not has_schema_privilege(loader, oid, 'usage')
+  loop
+    execute format('grant %s to %I', privilege, loader);
+  end loop;
+end $$`;
+
+/** Tables and sequences in schemas that no owner may use, named as in `pg_restore --list`. */
+export const DATA_IN_CLOSED_SCHEMAS = `
+select nspname as schema, translate(
+         concat_ws(' ', case relkind when 'S' then 'SEQUENCE SET' else 'TABLE DATA' end, nspname, relname, rolname),
+         e'\\r\\n', '  ') as entry
+  from pg_class
+  join pg_roles on pg_roles.oid = relowner
+  join pg_namespace on pg_namespace.oid = relnamespace
+ where relkind in ('r', 'S') and relpersistence <> 't' and not rolsuper
+   and not has_schema_privilege('${ROWS_ROLE}', relnamespace, 'usage')`;
