@@ -33,7 +33,8 @@ export async function within<T>(
   }
 }
 
-function startLimit(
+/** Like `timeLimit`, for a caller that clears the timer itself. */
+export function startLimit(
   milliseconds: number,
   signals: readonly AbortSignal[],
 ): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {

@@ -131,7 +131,7 @@ type Assembly = Base & Archives;
 
 /** What works on the archive volume. */
 async function openArchives(
-  { environment, machine, metrics, log }: Base,
+  { environment, machine, metrics, supervisor, log }: Base,
   peers: PeerClient,
 ): Promise<Archives> {
   const { archiveVolume, dataVolume, binDirectory, runDirectory } = environment;
@@ -154,9 +154,9 @@ async function openArchives(
     binDirectory,
     peers,
     wal: archive,
+    supervisor,
     log,
   });
-  backups.begin();
   const { cluster, secretsDirectory, remoteVolume } = environment;
   const remote = new RemoteCopies({
     ...{ cluster, archive, backups, secretsDirectory, volume: remoteVolume, log },
@@ -295,7 +295,10 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     new ContentsWatch({ state, postgres, address: machine }),
     new LimitsWatch({ state, machine, directory, binDirectory }),
     new DeclaredWatch({ machine, secrets, secretsDirectory, state, postgres, log }),
-    new LogicalWatch({ cluster, machine, binDirectory, secretsDirectory, state, postgres, log }),
+    new LogicalWatch({
+      ...{ cluster, machine, binDirectory, secretsDirectory, state, postgres, log },
+      isLoading: () => backups.report().load?.state === 'running',
+    }),
   ]) {
     supervisor.start(worker);
   }

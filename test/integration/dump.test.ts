@@ -179,8 +179,9 @@ describeInTurn(1, 'dumps', function () {
 
     const refusal = await load();
     expect(refusal).to.include('subscription manual, subscription sales, replication slot reader');
-    for (const [hint] of refusal.matchAll(/DROP SUBSCRIPTION "\w+"|SELECT \w+\('\w+'\)/g))
+    for (const [hint] of refusal.matchAll(/DROP SUBSCRIPTION "\w+"|SELECT \w+\('\w+'\)/g)) {
       sql(hint);
+    }
     expect(await load()).to.include('role "needed" does not exist');
     expect(sql('select sum(n) from t')).to.equal('3');
 

@@ -18,7 +18,9 @@ import {
 import { type WalVerdict } from '../../src/core/retention/wal';
 import { type Backup } from '../../src/core/backup/backup';
 import { type Histories } from '../../src/core/replication/timelines';
-import { type BackupSources, Backups } from '../../src/instance/backup/backups';
+import { Backups } from '../../src/instance/backup/backups';
+import { type BackupSources } from '../../src/instance/backup/peer-backups';
+import { Supervisor } from '../../src/instance/workers/supervisor';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFiles } from '../../src/instance/backup/list-files';
 import { Retention, type WalBeside } from '../../src/instance/retention/retention';
@@ -36,6 +38,7 @@ const RULES = { keep: 1, maxAgeMs: null };
 class Volume implements WalBeside {
   readonly path = mkdtempSync(join(tmpdir(), 'pgswarm-retention-'));
   readonly closed = new AbortController();
+  readonly supervisor = new Supervisor(log);
   catalogue!: BackupCatalogue;
   store!: ArchiveStore;
   retention!: Retention;
@@ -155,6 +158,7 @@ describe('retention on an archive volume', () => {
 
   afterEach(() => {
     sinon.restore();
+    for (const { supervisor } of volumes) supervisor.stop();
     for (const { path } of volumes.splice(0)) rmSync(path, { recursive: true, force: true });
   });
 
@@ -364,12 +368,14 @@ describe('retention on an archive volume', () => {
     };
     const options = ({
       path,
+      supervisor,
     }: Volume): Omit<ConstructorParameters<typeof Backups>[0], 'peers' | 'wal'> => ({
       cluster: 'orders',
       machine: null as never,
       volume: path,
       dataDirectory: '',
       binDirectory: '',
+      supervisor,
       log,
     });
 

@@ -55,6 +55,8 @@ const NOT_FOUND = 404;
 const FILE_TIMEOUT_MS = 60_000;
 /** For a packed backup of a terabyte over such a line. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
+/** Peers before version 0.3.0 list all files of a backup in one response, at 120 bytes each. */
+const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
 export interface ArchivedFile {
   /** The name under which the peer keeps it: it tells hash and compression. */
@@ -164,15 +166,20 @@ export class PeerClient {
     return 'unreachable';
   }
 
-  /** Ids of a peer's backups of this database, oldest first; empty when it does not answer. */
-  async backupsOf(peer: string, systemIdentifier: string): Promise<readonly string[]> {
-    const answer = await this.#askOne(peer, BACKUPS_PATH, { systemIdentifier }).catch(() => null);
-    return answer?.status === OK ? (JSON.parse(answer.body) as readonly string[]) : [];
+  /** Ids of a peer's backups of this database, oldest first. Throws if the peer does not answer. */
+  async backupsOf(
+    peer: string,
+    systemIdentifier: string,
+    signal?: AbortSignal,
+  ): Promise<readonly string[]> {
+    const answer = await this.#askOne(peer, BACKUPS_PATH, { systemIdentifier }, signal);
+    if (answer.status === OK) return JSON.parse(answer.body) as readonly string[];
+    throw new OperatingError('transient', 'NotAnswered', `${peer} answered: ${answer.body}`);
   }
 
-  /** What a backup of a peer consists of, unchecked; throws in the peer's words. */
+  /** An unvalidated list that includes the metadata files of a peer's backup. */
   async filesOfBackup(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
-    const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id }, signal);
+    const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id, scope: 'metadata' }, signal);
     if (answer.status === OK) return JSON.parse(answer.body);
     throw new OperatingError('transient', 'NotAnswered', `${peer} answered: ${answer.body}`);
   }
@@ -206,6 +213,7 @@ export class PeerClient {
         path,
         body: JSON.stringify({ ...question, to: peer }),
         timeoutMs: FILE_TIMEOUT_MS,
+        answerBytesMax: LIST_BYTES_MAX,
         ...(signal === undefined ? {} : { signal }),
       },
     );

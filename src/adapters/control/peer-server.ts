@@ -10,7 +10,7 @@
  */
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
-import { type StoredList } from '../../core/backup/stored-list';
+import { type ListScope, type StoredList } from '../../core/backup/stored-list';
 import { type RouteReport } from '../../core/endpoint/route';
 import { OperatingError } from '../../core/errors';
 import { type ArchiveHoldings, type PromiseAnswer, type PromiseRequest } from '../../core/protocol';
@@ -76,7 +76,7 @@ export const endpointOf = (cluster: string): string => `${cluster}/endpoint`;
 export interface BackupsPort {
   /** Ids, oldest first; empty when they are of another database. */
   ids(systemIdentifier: string): readonly string[];
-  files(id: string): Promise<StoredList>;
+  files(id: string, scope: ListScope): Promise<StoredList>;
   openFile(
     id: string,
     path: string,
@@ -155,7 +155,7 @@ async function answerPeer(
     case BACKUPS_PATH:
       return answerOf(backups.ids(textOf(question, 'systemIdentifier')));
     case BACKUP_FILES_PATH:
-      return answerOf(await backups.files(textOf(question, 'id')));
+      return answerOf(await backups.files(textOf(question, 'id'), scopeOf(question)));
     case BACKUP_FILE_PATH:
       return await answerWithBackupFile(backups, textOf(question, 'id'), textOf(question, 'path'));
     case SUPERUSER_PATH:
@@ -186,6 +186,10 @@ async function answerWithBackupFile(
   if (content === null) return refusalOf(404, 'FileUnknown', `${path} is no file of backup ${id}.`);
   return { ...answerOf({ path }), content };
 }
+
+/** Peers before version 0.3.0 send no scope and expect the complete list. */
+const scopeOf = ({ scope }: Readonly<Record<string, unknown>>): ListScope =>
+  scope === 'metadata' ? scope : 'all';
 
 function textOf(question: Readonly<Record<string, unknown>>, name: string): string {
   const value = question[name];

@@ -4,7 +4,7 @@ import { Agent, request, type IncomingMessage } from 'node:http';
 import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https';
 import { type Readable } from 'node:stream';
 import { OperatingError } from '../../core/errors';
-import { timeLimit, within } from '../time-limit';
+import { startLimit, within } from '../time-limit';
 import { encryptedAgent, isWithoutEncryption } from './encryption';
 import { type Endpoint } from './operator-directory';
 import {
@@ -29,6 +29,8 @@ export interface Question {
   readonly body: string;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
+  /** Default: 1 MB. */
+  readonly answerBytesMax?: number;
 }
 
 const NONCE_BYTES = 16;
@@ -92,7 +94,7 @@ export class SignedExchange {
   /** Rejects on silence, on a broken connection, and on an answer that nobody with the key gave. */
   async ask(endpoint: Endpoint, question: Question): Promise<SignedAnswer> {
     const read: Reading<SignedAnswer> = async (response, nonce, key) => {
-      const body = await readBody(response);
+      const body = await readBody(response, question.answerBytesMax);
       return genuine(response, { endpoint, nonce, body, key });
     };
     return await within(question.timeoutMs, signalsOf(question), (limit) =>
@@ -109,13 +111,15 @@ export class SignedExchange {
     question: Question,
   ): Promise<SignedAnswer & { readonly content: Readable | null }> {
     // It holds for the content, too.
-    const limit = timeLimit(question.timeoutMs, ...signalsOf(question));
-    return await this.#exchange(endpoint, question, limit, async (response, nonce, key) => {
+    const { signal, timer } = startLimit(question.timeoutMs, signalsOf(question));
+    return await this.#exchange(endpoint, question, signal, async (response, nonce, key) => {
       const words = response.headers[ANSWER_HEADER];
       const isFile = typeof words === 'string';
       const body = isFile ? words : await readBody(response);
       try {
         const answer = genuine(response, { endpoint, nonce, body, key });
+        // Otherwise every file of a backup would leave a timer pending for a day.
+        response.once('close', () => clearTimeout(timer));
         return { ...answer, content: isFile ? response : null };
       } catch (error) {
         response.destroy();
@@ -224,13 +228,13 @@ function genuine(response: IncomingMessage, { endpoint, nonce, body, key }: Hear
   throw new OperatingError('refused', NOT_GENUINE, message);
 }
 
-async function readBody(response: IncomingMessage): Promise<string> {
+async function readBody(response: IncomingMessage, bytesMax = ANSWER_BYTES_MAX): Promise<string> {
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const part of response as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes > ANSWER_BYTES_MAX) {
-      throw new OperatingError('refused', 'AnswerTooLong', `more than ${ANSWER_BYTES_MAX} bytes`);
+    if (bytes > bytesMax) {
+      throw new OperatingError('refused', 'AnswerTooLong', `more than ${bytesMax} bytes`);
     }
     parts.push(part);
   }

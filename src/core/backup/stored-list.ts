@@ -19,6 +19,9 @@ export interface StoredList {
   readonly files: readonly ListedFile[];
 }
 
+/** `metadata`: only `backup.json` and `files.json`. */
+export type ListScope = 'all' | 'metadata';
+
 const SHA256 = /^[0-9a-f]{64}$/;
 
 /** A list as it was read or received; a text says what is wrong with it. */

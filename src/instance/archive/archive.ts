@@ -463,9 +463,10 @@ export class Archive implements WalBeside {
     { systemIdentifier, segmentBytes }: WalHere,
     verdicts: readonly WalVerdict[],
     signal: AbortSignal,
+    progress?: () => void,
   ): Promise<number> {
     if (this.#parts?.database.systemIdentifier !== systemIdentifier) return 0;
-    return await discardWal(this.#parts.store, { segmentBytes, verdicts, signal });
+    return await discardWal(this.#parts.store, { segmentBytes, verdicts, signal, progress });
   }
 
   // ── for PostgreSQL ───────────────────────────────────────────────────────────────────────

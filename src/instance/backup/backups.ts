@@ -2,25 +2,26 @@
  * The backups of this server: carries out the one that it is ordered to take, and tells what its
  * archive volume holds. An order that a restart has cut short begins again.
  */
-import { type PeerClient } from '../../adapters/control/peer-client';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
 import { type BackupOrder } from '../../core/backup/backup';
 import { type LoadOrder } from '../../core/backup/load';
 import { summaryOf, type BackupSummary, type BackupWork } from '../../core/backup/task';
-import { type StoredList } from '../../core/backup/stored-list';
+import { type ListScope, type StoredList } from '../../core/backup/stored-list';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
 import { type Machine } from '../../core/postgres/settings';
-import { BackupCatalogue } from './catalogue';
-import { BackupCopies, type OpenedFile } from './copies';
+import { truncate } from '../../core/truncate';
+import { type Supervisor } from '../workers/supervisor';
+import { type Worker, type WorkerRun } from '../workers/worker';
+import { AwaitableWorker } from './awaitable-worker';
+import { BackupCatalogue, type Listing } from './catalogue';
+import { type OpenedFile } from './copies';
 import { Loads } from './loads';
+import { PeerBackups, type BackupSources } from './peer-backups';
 import { Retention, type Guidance, type WalBeside } from '../retention/retention';
 import { takeOrFull } from './take-or-full';
 import { verifyBackup } from './verify';
-
-/** How the backups of the other servers are asked for. */
-export type BackupSources = Pick<PeerClient, 'backupsOf' | 'filesOfBackup' | 'openBackupFile'>;
 
 export interface BackupsOptions {
   readonly cluster: string;
@@ -31,14 +32,16 @@ export interface BackupsOptions {
   readonly binDirectory: string;
   readonly peers: BackupSources;
   readonly wal: WalBeside;
+  readonly supervisor: Supervisor;
   readonly log: Log;
 }
 
-/** A backup of a peer that is not here. */
-interface Offer {
-  readonly peer: string;
-  readonly id: string;
+interface Opened {
+  readonly catalogue: BackupCatalogue;
+  readonly peerBackups: PeerBackups;
 }
+
+type Workers = Readonly<Record<'catalogue' | 'discovery' | 'retention' | 'copy', AwaitableWorker>>;
 
 interface UnderWay {
   readonly id: string;
@@ -47,30 +50,28 @@ interface UnderWay {
 
 /** A report carries the newest ones; older ones are still there. */
 const SHOWN_MAX = 50;
-/** Between two looks at what is to go, and at what peers have. */
-const LOOK_EVERY_MS = 15_000;
+const INTERVAL_MS = 15_000;
+/** Deleting one large backup or syncing one large file reports no progress. */
+const STALL_AFTER_MS = 5 * 60_000;
 
 export class Backups {
   readonly #options: BackupsOptions;
   #systemIdentifier: string | null = null;
   #opening: {
     readonly systemIdentifier: string;
-    readonly catalogue: Promise<BackupCatalogue>;
+    readonly opened: Promise<Opened>;
   } | null = null;
   #underWay: UnderWay | null = null;
   #work: BackupWork | null = null;
   /** Oldest first. */
   #listed: readonly BackupSummary[] = [];
   #others: readonly string[] = [];
-  #timer: NodeJS.Timeout | null = null;
-  #looking: Promise<void> | null = null;
+  /** Listings can overlap. These sequence numbers keep an older one from replacing a newer one. */
+  readonly #listings = { started: 0, published: 0 };
   /** Of retention, by backup. */
   #words: ReadonlyMap<string, string> = new Map();
-  /** What peers have said of backups that are not here, by id: nothing of it ever changes. */
-  readonly #described = new Map<string, BackupSummary>();
   readonly #retention: Retention;
-  /** By backup: what was said last. */
-  readonly #troubles = new Map<string, string>();
+  readonly #workers: Workers;
   readonly #closed = new AbortController();
   readonly #loads: Loads;
 
@@ -79,18 +80,11 @@ export class Backups {
     const { wal, log } = options;
     this.#retention = new Retention({ wal, log, signal: this.#closed.signal });
     this.#loads = new Loads({ ...options, catalogue: async () => await this.catalogue() });
-  }
-
-  /**
-   * From now on what no rule wants is thrown away, and backups of peers are copied, so that none is
-   * lost with a disk.
-   */
-  begin(): void {
-    this.#timer = setInterval(() => void this.lookAfter(), LOOK_EVERY_MS);
+    this.#workers = this.#startWorkers();
   }
 
   close(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
+    for (const { supervised } of Object.values(this.#workers)) supervised.stop();
     this.#closed.abort();
     this.#loads.close();
     // Whatever it has started would keep the container, and the volume's lock.
@@ -117,12 +111,12 @@ export class Backups {
       .map(({ id }) => id);
   }
 
-  async files(id: string): Promise<StoredList> {
-    return await this.#copiesOf(await this.catalogue()).files(id);
+  async files(id: string, scope: ListScope = 'all'): Promise<StoredList> {
+    return await (await this.#open()).peerBackups.copies.files(id, scope);
   }
 
   async openFile(id: string, path: string): Promise<OpenedFile | null> {
-    return await this.#copiesOf(await this.catalogue()).open(id, path);
+    return await (await this.#open()).peerBackups.copies.open(id, path);
   }
 
   // ── for the operator ─────────────────────────────────────────────────────────────────────
@@ -131,10 +125,8 @@ export class Backups {
   use(systemIdentifier: string): void {
     if (this.#systemIdentifier === systemIdentifier) return;
     this.#systemIdentifier = systemIdentifier;
-    // Not waited for: a slow archive volume keeps no PostgreSQL from starting.
-    this.#look().catch((error: unknown) => {
-      this.#options.log.warn('The backups cannot be read', { error: messageOf(error) });
-    });
+    this.#listed = [];
+    for (const { supervised } of Object.values(this.#workers)) supervised.restart();
   }
 
   report(): Pick<Report, 'backup' | 'backups' | 'load'> {
@@ -164,7 +156,7 @@ export class Backups {
   async #carryOut(order: BackupOrder, { id, abort }: UnderWay): Promise<void> {
     const { log } = this.#options;
     const say = (state: BackupWork['state'], words: string): void => {
-      if (this.#underWay?.id === id) this.#work = { id, state, words };
+      if (this.#underWay?.id === id) this.#work = { id, state, words: truncate(words) };
     };
     log.info('Backup begins', { id, method: order.method, parent: order.parent });
     say('running', 'it begins');
@@ -174,7 +166,8 @@ export class Backups {
       say('done', words);
       log.info('Backup is complete', { id });
     } catch (error) {
-      await this.#look().catch(() => undefined);
+      // If the listing fails too, the catalogue worker reports that error.
+      await this.#look().catch(() => this.#workers.catalogue.supervised.wake());
       say('failed', messageOf(error));
       log.error('Backup has failed', { id, error: messageOf(error) });
     }
@@ -211,114 +204,92 @@ export class Backups {
     return partly === undefined ? 'complete and verified' : `complete; ${partly}`;
   }
 
-  /** First what makes room, then the copies; one look at a time, and none beside a backup. */
+  /** Runs each worker once and waits for it. Retention frees disk space before copying starts. */
   async lookAfter(): Promise<void> {
-    this.#looking ??= this.#lookAfter().finally(() => {
-      this.#looking = null;
-    });
-    await this.#looking;
+    const { catalogue, discovery, retention, copy } = this.#workers;
+    for (const worker of [catalogue, discovery, retention, copy]) await worker.runOnce();
   }
 
-  async #lookAfter(): Promise<void> {
-    const systemIdentifier = this.#systemIdentifier;
-    if (systemIdentifier === null || this.#isTaking) return;
-    try {
-      const catalogue = await this.catalogue();
-      await this.#look();
-      const offers = await this.#offers(systemIdentifier);
-      const offered = this.#retention.hasRules ? await this.#describe(catalogue, offers) : [];
-      const { isWanted, words } = await this.#retention.apply(catalogue, offered);
-      this.#words = words;
-      await this.#look();
-      await this.#copyAll(
-        catalogue,
-        this.#retention.hasRules ? offers.filter(({ id }) => isWanted(id)) : offers,
-      );
-    } catch (error) {
-      this.#noteTrouble('', error);
-    }
+  #startWorkers(): Workers {
+    const start = (name: string, run: Worker['run'], isEnabled = () => true): AwaitableWorker =>
+      new AwaitableWorker(this.#options.supervisor, {
+        name,
+        intervalMs: INTERVAL_MS,
+        stallAfterMs: STALL_AFTER_MS,
+        isEnabled: () => this.#systemIdentifier !== null && isEnabled(),
+        run,
+      });
+    return {
+      catalogue: start('backup-catalogue', () => this.#checkCatalogue()),
+      discovery: start('backup-discovery', (run) => this.#discover(run)),
+      retention: start(
+        'backup-retention',
+        (run) => this.#applyRetention(run),
+        () => this.#retention.isGuided && !this.#isTaking,
+      ),
+      copy: start(
+        'backup-copy',
+        (run) => this.#copy(run),
+        () => this.#mayCopy,
+      ),
+    };
   }
 
-  async #offers(systemIdentifier: string): Promise<readonly Offer[]> {
-    const offers: Offer[] = [];
-    for (const peer of this.#others) {
-      const ids = await this.#options.peers.backupsOf(peer, systemIdentifier);
-      const missing = ids.filter((id) => this.#listed.every((each) => each.id !== id));
-      offers.push(...missing.map((id) => ({ peer, id })));
-    }
-    return offers;
+  async #checkCatalogue(): Promise<void> {
+    const [broken] = (await this.#look()).broken;
+    if (broken === undefined) return;
+    const message = `could not read backup ${broken.id}: ${broken.problem}. Retention is suspended until you repair or remove its folder on the archive volume`;
+    throw new OperatingError('refused', 'BackupBroken', message);
   }
 
-  async #describe(
-    catalogue: BackupCatalogue,
-    offers: readonly Offer[],
-  ): Promise<readonly BackupSummary[]> {
-    const ids = new Set(offers.map(({ id }) => id));
-    for (const id of this.#described.keys()) if (!ids.has(id)) this.#described.delete(id);
-    for (const { peer, id } of offers) {
-      if (this.#described.has(id)) continue;
-      try {
-        const told = await this.#copiesOf(catalogue).describe(peer, id, this.#closed.signal);
-        this.#described.set(id, summaryOf({ ...told, verification: null }));
-      } catch (error) {
-        this.#noteTrouble(id, error);
-      }
-    }
-    return [...this.#described.values()];
+  async #discover(run: WorkerRun): Promise<void> {
+    const { peerBackups } = await this.#open();
+    await peerBackups.discover(this.#others, run);
   }
 
-  /** One after the other, the oldest first: an increment is of no use without what it builds on. */
-  async #copyAll(catalogue: BackupCatalogue, offers: readonly Offer[]): Promise<void> {
-    for (const { peer, id } of offers) {
-      if (this.#isTaking || this.#options.wal.isPaused) return;
-      try {
-        if ((await catalogue.find(id)) !== null) continue;
-        await this.#copiesOf(catalogue).pull({ peer, id, signal: this.#closed.signal });
-        await this.#look();
-        this.#options.log.info('A backup of a peer has been copied', { id, peer });
-      } catch (error) {
-        // One that cannot be copied is no obstacle to the others.
-        this.#noteTrouble(id, error);
-      }
-    }
+  async #applyRetention(run: WorkerRun): Promise<void> {
+    const { catalogue, peerBackups } = await this.#open();
+    this.#words = (await this.#retention.apply(catalogue, peerBackups.offered, run)).words;
+    await this.#look();
   }
 
-  /** It goes on with an order until it is done, or has failed. */
+  async #copy(run: WorkerRun): Promise<void> {
+    const { catalogue, peerBackups } = await this.#open();
+    const { offered } = peerBackups;
+    if (offered.length === 0) return;
+    const wanted = await this.#retention.wanted(catalogue, offered);
+    await peerBackups.copy((id) => this.#mayCopy && wanted.has(id), run);
+  }
+
+  get #mayCopy(): boolean {
+    return this.#retention.isGuided && !this.#isTaking && !this.#options.wal.isPaused;
+  }
+
+  /** Whether a backup is being taken or verified. */
   get #isTaking(): boolean {
     return this.#underWay !== null && this.#work?.state === 'running';
   }
 
-  /** Said once: it is tried again several times a minute. */
-  #noteTrouble(id: string, error: unknown): void {
-    const words = messageOf(error);
-    if (this.#closed.signal.aborted || this.#troubles.get(id) === words) return;
-    this.#troubles.set(id, words);
-    const attempted =
-      id === ''
-        ? 'The backups could not be looked after'
-        : 'A backup of a peer could not be copied';
-    this.#options.log.warn(attempted, { id, error: words });
-  }
-
-  #copiesOf(catalogue: BackupCatalogue): BackupCopies {
-    const { peers } = this.#options;
-    return new BackupCopies(catalogue, {
-      listFiles: async (peer, id, signal) => await peers.filesOfBackup(peer, id, signal),
-      openFile: async (peer, id, path, signal) =>
-        await peers.openBackupFile(peer, { id, path }, signal),
-    });
-  }
-
-  async #look(): Promise<void> {
-    const { backups } = await (await this.catalogue()).list();
-    this.#listed = backups
+  async #look(): Promise<Listing> {
+    const sequence = (this.#listings.started += 1);
+    const catalogue = await this.catalogue();
+    const listing = await catalogue.list();
+    const isCurrent = catalogue.systemIdentifier === this.#systemIdentifier;
+    if (!isCurrent || sequence < this.#listings.published) return listing;
+    this.#listings.published = sequence;
+    this.#listed = listing.backups
       .toSorted((a, b) => (a.startedAt < b.startedAt ? -1 : 1))
       .map((backup) => summaryOf(backup, this.#words.get(backup.id) ?? null));
+    return listing;
   }
 
   /** Throws before `use`. */
   async catalogue(): Promise<BackupCatalogue> {
-    const { volume } = this.#options;
+    return (await this.#open()).catalogue;
+  }
+
+  async #open(): Promise<Opened> {
+    const { volume, peers, log } = this.#options;
     const systemIdentifier = this.#systemIdentifier;
     if (systemIdentifier === null) {
       throw new OperatingError(
@@ -329,10 +300,21 @@ export class Backups {
     }
     if (this.#opening?.systemIdentifier !== systemIdentifier) {
       // One at a time: opening throws away what was cut short, and must not meet what goes on.
-      const catalogue = BackupCatalogue.open({ volume, systemIdentifier });
-      this.#opening = { systemIdentifier, catalogue };
-      catalogue.catch(() => (this.#opening = null));
+      const opened = BackupCatalogue.open({ volume, systemIdentifier }).then((catalogue) => ({
+        catalogue,
+        peerBackups: new PeerBackups(catalogue, {
+          peers,
+          log,
+          onDiscovered: () => this.#workers.copy.supervised.wake(),
+          onCopied: () => this.#look(),
+        }),
+      }));
+      this.#opening = { systemIdentifier, opened };
+      // Every caller receives the error below; the next call retries.
+      opened.catch(() => {
+        if (this.#opening?.opened === opened) this.#opening = null;
+      });
     }
-    return await this.#opening.catalogue;
+    return await this.#opening.opened;
   }
 }

@@ -16,13 +16,15 @@
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
 import { type Backup, type CataloguedBackup, type Verification } from '../../core/backup/backup';
 import { parseBackup, parseVerification } from '../../core/backup/backup-json';
 import { isBackupId } from '../../core/backup/names';
-import { readStoredList, type StoredList } from '../../core/backup/stored-list';
+import { type StoredList } from '../../core/backup/stored-list';
 import { messageOf, OperatingError } from '../../core/errors';
 import { withVersion } from '../../core/format-version';
+import { parseFileList } from './parse-file-list';
 
 export const DATA = 'data';
 export const CONFIGURATION = 'configuration';
@@ -39,6 +41,7 @@ const REMOVED = 'removed';
 const OURS = /^(backup|copy|verify|restore|removed)-/;
 
 const FORGET_AFTER_MS = 30_000;
+const PATHS_PER_TURN = 10_000;
 
 /** A folder that cannot be taken for a backup. */
 export interface BrokenBackup {
@@ -80,9 +83,8 @@ export class BackupCatalogue {
   readonly #leases = new Map<string, number>();
   readonly #removing = new Set<string>();
   readonly #working = new Set<string>();
-  /** What the backup consists of whose files were asked for last: a copy asks for thousands. */
-  #asked: { readonly id: string; readonly paths: ReadonlySet<string> } | null = null;
-  #forgetting: NodeJS.Timeout | undefined;
+  /** The paths of each backup that is being served, because a copy requests thousands of files. */
+  readonly #served = new Map<string, { paths: ReadonlySet<string>; expiry: NodeJS.Timeout }>();
 
   /** Makes the directories; throws away what was cut short. Once, before anything else is done. */
   static async open(options: CatalogueOptions): Promise<BackupCatalogue> {
@@ -111,9 +113,16 @@ export class BackupCatalogue {
     return [...this.#leases.keys()];
   }
 
+  /** The names of all backup folders, including unreadable ones, in order. */
+  async ids(): Promise<readonly string[]> {
+    return (await readdir(join(this.#directory, BACKUPS)).catch(noneYet)).toSorted();
+  }
+
   async list(): Promise<Listing> {
-    const names = (await readdir(join(this.#directory, BACKUPS)).catch(noneYet)).toSorted();
-    const read = await Promise.all(names.map(async (id) => await this.#read(id)));
+    const all = await Promise.all((await this.ids()).map(async (id) => await this.#read(id)));
+    // A backup that retention removed while it was being read is not broken.
+    const remaining = new Set(await this.ids());
+    const read = all.filter(({ id }) => remaining.has(id));
     return {
       backups: read.filter((each) => 'method' in each),
       broken: read.filter((each) => 'problem' in each),
@@ -215,10 +224,16 @@ export class BackupCatalogue {
 
   /**
    * Makes a backup of what lies in a directory that was lent by `within`, durable but for the names
-   * in the directory itself.
+   * in the directory itself. `list` is null for a copy, which already contains its file list.
    */
-  async commit(directory: string, backup: Backup, list: StoredList): Promise<CataloguedBackup> {
-    await writeDurably(join(directory, FILES), `${JSON.stringify(withVersion(list))}\n`);
+  async commit(
+    directory: string,
+    backup: Backup,
+    list: StoredList | null,
+  ): Promise<CataloguedBackup> {
+    if (list !== null) {
+      await writeDurably(join(directory, FILES), `${JSON.stringify(withVersion(list))}\n`);
+    }
     await writeDurably(
       join(directory, DESCRIPTION),
       `${JSON.stringify(withVersion(backup), null, 2)}\n`,
@@ -237,7 +252,7 @@ export class BackupCatalogue {
   /** What the backup must consist of. */
   async listOf(id: string): Promise<StoredList> {
     const text = await readText(join(this.#folder(id), FILES));
-    const list = text === null ? 'it is missing' : readStoredList(text);
+    const list = text === null ? 'it is missing' : await parseFileList(text);
     if (typeof list !== 'string') return list;
     const message = `${FILES} of backup ${id} cannot be used: ${list}`;
     throw new OperatingError('refused', 'BackupBroken', message);
@@ -245,13 +260,18 @@ export class BackupCatalogue {
 
   /** Whether `listOf` names a file. */
   async lists(id: string, path: string): Promise<boolean> {
-    if (this.#asked?.id !== id) {
-      const { files } = await this.listOf(id);
-      this.#asked = { id, paths: new Set(files.map((file) => file.path)) };
+    let served = this.#served.get(id);
+    if (served === undefined) {
+      const paths = new Set<string>();
+      for (const file of (await this.listOf(id)).files) {
+        if (paths.add(file.path).size % PATHS_PER_TURN === 0) await nextTurn();
+      }
+      const expiry = setTimeout(() => this.#served.delete(id), FORGET_AFTER_MS).unref();
+      served = { paths, expiry };
+      this.#served.set(id, served);
     }
-    clearTimeout(this.#forgetting);
-    this.#forgetting = setTimeout(() => (this.#asked = null), FORGET_AFTER_MS).unref();
-    return this.#asked.paths.has(path);
+    served.expiry.refresh();
+    return served.paths.has(path);
   }
 
   async #prepare(): Promise<void> {
@@ -284,9 +304,10 @@ export class BackupCatalogue {
       if (backup.systemIdentifier !== this.systemIdentifier) {
         return { id, problem: `it is of another database, ${backup.systemIdentifier}` };
       }
+      // Read the marker first, because `noteVerification` removes it last.
+      const isUnverified = (await readText(join(this.#folder(id), UNVERIFIED))) !== null;
       const verified = await readText(join(this.#folder(id), VERIFIED));
       if (verified !== null) return { ...backup, verification: parseVerification(verified) };
-      const isUnverified = (await readText(join(this.#folder(id), UNVERIFIED))) !== null;
       return { ...backup, verification: null, ...(isUnverified ? { isUnverified } : {}) };
     } catch (error) {
       return { id, problem: messageOf(error) };

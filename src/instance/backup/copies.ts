@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { ifMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
@@ -15,19 +16,19 @@ import { isInnerPath } from '../../core/backup/names';
 import {
   bytesOf,
   parseStoredList,
-  readStoredList,
   type ListedFile,
+  type ListScope,
   type StoredList,
 } from '../../core/backup/stored-list';
 import { messageOf, OperatingError } from '../../core/errors';
-import { DESCRIPTION, FILES, type BackupCatalogue } from './catalogue';
-import { explainBackupFailure } from './failures';
+import { DESCRIPTION, FILES, type BackupCatalogue, type Lease } from './catalogue';
 import { hashFiles } from './list-files';
+import { parseFileList } from './parse-file-list';
 import { requireRoom } from './disk-space';
 
 /** How a peer is asked; both throw when it does not answer. */
 export interface BackupPeers {
-  /** What `BackupCopies.files` says over there. */
+  /** The peer's `BackupCopies.files`. Only the entries of the metadata files are required. */
   listFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown>;
   /** What `BackupCopies.open` opens over there. */
   openFile(peer: string, id: string, path: string, signal: AbortSignal): Promise<Readable>;
@@ -38,16 +39,12 @@ export interface OpenedFile {
   readonly stream: Readable;
 }
 
-export interface CopyProgress {
-  readonly bytes: number;
-  readonly bytesTotal: number;
-}
-
 export interface PullOptions {
   readonly peer: string;
   readonly id: string;
   readonly signal: AbortSignal;
-  readonly onProgress?: (progress: CopyProgress) => void;
+  /** Called for every chunk and every file. */
+  readonly onProgress?: () => void;
 }
 
 /** A connection may break; a file that comes broken so often is broken. */
@@ -65,12 +62,13 @@ export class BackupCopies {
     this.#peers = peers;
   }
 
-  /** What a backup consists of, with its own description. */
-  async files(id: string): Promise<StoredList> {
+  /** The files of a backup. The two metadata files suffice to fetch and verify all the others. */
+  async files(id: string, scope: ListScope = 'all'): Promise<StoredList> {
     const lease = await this.#catalogue.lease(id);
     try {
       const directory = lease.chain[0]?.directory ?? '';
-      const { directories, files } = await this.#catalogue.listOf(id);
+      const { directories, files } =
+        scope === 'all' ? await this.#catalogue.listOf(id) : { directories: [], files: [] };
       const signal = new AbortController().signal;
       const own = await hashFiles(directory, [FILES, DESCRIPTION], signal);
       return { directories, files: [...files, ...own.values()] };
@@ -109,6 +107,7 @@ export class BackupCopies {
   async pull(options: PullOptions): Promise<CataloguedBackup> {
     const before = this.#last;
     const own = (async (): Promise<CataloguedBackup> => {
+      // The caller of the previous copy receives its error.
       await before.catch(() => undefined);
       return await this.#pull(options);
     })();
@@ -124,26 +123,49 @@ export class BackupCopies {
       signal.throwIfAborted();
       const list = parseStoredList(await this.#peers.listFiles(peer, id, signal));
       if (typeof list === 'string') throw damaged(`its list of files cannot be used: ${list}`);
-      await requireRoom(this.#catalogue.directory, {
-        what: `copying backup ${id} from ${peer}`,
-        where: 'the archive volume',
-        bytes: bytesOf(list.files),
-        advice: 'Make the volume larger, or let go of old backups',
-      });
-      return await this.#catalogue.within('copy', id, async (directory) => {
-        const description = list.files.find(({ path }) => path === DESCRIPTION);
-        if (description === undefined) throw damaged(`${DESCRIPTION} is not in its list of files`);
-        await this.#copyFile(directory, description, options);
-        const backup = await this.#describe(directory, id);
-        await this.#copyAll(directory, list, options);
-        const copied = readStoredList(await readFile(join(directory, FILES), 'utf8'));
-        if (typeof copied === 'string') throw damaged(`${FILES} cannot be used: ${copied}`);
-        return await this.#catalogue.commit(directory, backup, copied);
-      });
+      return await this.#catalogue.within('copy', id, (directory) =>
+        this.#fill(directory, list, options),
+      );
     } catch (error) {
       signal.throwIfAborted();
-      throw explainBackupFailure(error, `copying backup ${id} from ${peer}`);
+      if (error instanceof OperatingError) throw error;
+      throw new OperatingError('transient', 'CopyFailed', messageOf(error), error);
     }
+  }
+
+  /** The file list is transferred as a file, so the size limit of a response does not apply. */
+  async #fill(
+    directory: string,
+    signed: StoredList,
+    options: PullOptions,
+  ): Promise<CataloguedBackup> {
+    const download = async (name: string): Promise<string> => {
+      const file = signed.files.find(({ path }) => path === name);
+      if (file === undefined) throw damaged(`${name} is not in its list of files`);
+      await this.#copyFile(directory, file, options);
+      return await readFile(join(directory, name), 'utf8');
+    };
+    await this.#requireSpace(signed);
+    const backup = this.#parsed(options.id, await download(DESCRIPTION));
+    const parent = await this.#leaseParent(backup);
+    try {
+      const list = await parseFileList(await download(FILES));
+      if (typeof list === 'string') throw damaged(`${FILES} cannot be used: ${list}`);
+      await this.#requireSpace(list);
+      await this.#copyAll(directory, list, options);
+      return await this.#catalogue.commit(directory, backup, null);
+    } finally {
+      parent?.release();
+    }
+  }
+
+  async #requireSpace({ files }: StoredList): Promise<void> {
+    await requireRoom(this.#catalogue.directory, {
+      what: 'the copy',
+      where: 'the archive volume',
+      bytes: bytesOf(files),
+      advice: 'Enlarge the volume, or retain fewer backups',
+    });
   }
 
   async #copyAll(
@@ -151,16 +173,17 @@ export class BackupCopies {
     { directories, files }: StoredList,
     options: PullOptions,
   ): Promise<void> {
-    const bytesTotal = bytesOf(files);
-    const folders = new Set([...directories, ...files.map(({ path }) => dirname(path))]);
-    for (const folder of folders) {
+    const folders = new Set<string>();
+    const create = async (folder: string): Promise<void> => {
+      if (folders.has(folder)) return;
+      folders.add(folder);
       await mkdir(join(directory, folder), { recursive: true, mode: 0o700 });
-    }
-    let bytes = 0;
+    };
+    for (const folder of directories) await create(folder);
     for (const file of files) {
-      if (file.path !== DESCRIPTION) await this.#copyFile(directory, file, options);
-      bytes += file.bytes;
-      options.onProgress?.({ bytes, bytesTotal });
+      await create(dirname(file.path));
+      await this.#copyFile(directory, file, options);
+      options.onProgress?.();
     }
     for (const folder of [...folders, '.']) await syncDirectory(join(directory, folder));
   }
@@ -171,7 +194,9 @@ export class BackupCopies {
       signal.throwIfAborted();
       try {
         const stream = await this.#peers.openFile(peer, id, file.path, signal);
-        await receive(stream, join(directory, file.path), { file, signal });
+        await receive(stream, join(directory, file.path), file, options).finally(() =>
+          stream.destroy(),
+        );
         return;
       } catch (error) {
         if (attempt === ATTEMPTS_MAX || isOwnTrouble(error)) throw error;
@@ -190,19 +215,18 @@ export class BackupCopies {
     return backup;
   }
 
-  async #describe(directory: string, id: string): Promise<Backup> {
-    const backup = this.#parsed(id, await readFile(join(directory, DESCRIPTION), 'utf8'));
-    if (backup.parent !== null && (await this.#catalogue.find(backup.parent)) === null) {
-      const because = `it holds the changes to ${backup.parent}, which is not here: copy that first`;
-      throw new OperatingError('refused', 'ParentMissing', because);
-    }
-    return backup;
+  /** Retention runs concurrently, and must not remove the parent of a backup that is being copied. */
+  async #leaseParent({ parent }: Backup): Promise<Lease | null> {
+    if (parent === null) return null;
+    if ((await this.#catalogue.find(parent)) !== null) return await this.#catalogue.lease(parent);
+    const message = `its parent backup ${parent} has not been copied to this server`;
+    throw new OperatingError('refused', 'ParentMissing', message);
   }
 }
 
 /** Opens a file that lies below a directory, whatever links were put there. */
 async function openInside(directory: string, path: string): Promise<OpenedFile | null> {
-  const real = await realpath(join(directory, path)).catch(() => null);
+  const real = await realpath(join(directory, path)).catch(ifMissing(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
   const { size: bytes } = await file.stat();
@@ -215,7 +239,8 @@ async function openInside(directory: string, path: string): Promise<OpenedFile |
 async function receive(
   stream: Readable,
   path: string,
-  { file, signal }: { readonly file: ListedFile; readonly signal: AbortSignal },
+  file: ListedFile,
+  { signal, onProgress }: PullOptions,
 ): Promise<void> {
   const hash = createHash('sha256');
   let bytes = 0;
@@ -223,17 +248,18 @@ async function receive(
   const breakOff = (): unknown => stream.destroy(signal.reason as Error);
   signal.addEventListener('abort', breakOff, { once: true });
   try {
+    signal.throwIfAborted();
     for await (const chunk of stream as AsyncIterable<Buffer>) {
       bytes += chunk.length;
       if (bytes > file.bytes) break;
       hash.update(chunk);
       await target.writeFile(chunk);
+      onProgress?.();
     }
     signal.throwIfAborted();
     await target.sync();
   } finally {
     signal.removeEventListener('abort', breakOff);
-    stream.destroy();
     await target.close();
   }
   if (bytes === file.bytes && hash.digest('hex') === file.sha256) return;

@@ -34,6 +34,8 @@ export interface LogicalWatchOptions {
   readonly secretsDirectory: string;
   readonly state: LocalState;
   readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionWords'>;
+  /** Whether a dump is being loaded. */
+  readonly isLoading: () => boolean;
   readonly log: Log;
 }
 
@@ -106,7 +108,11 @@ export class LogicalWatch implements Worker {
   /** Whether anything was changed. */
   async #make(wanted: LogicalSettings, systemIdentifier: string): Promise<boolean> {
     const { machine, state, postgres, log } = this.#options;
-    const published = await ensurePublications(machine, wanted.publications);
+    // pg_restore creates publications last, and fails if they already exist.
+    const published =
+      wanted.publications.length > 0 && this.#options.isLoading()
+        ? { done: [], problems: ['publications are not reconciled while a dump is being loaded'] }
+        : await ensurePublications(machine, wanted.publications);
     const passwords = await this.#passwords(wanted);
     const subscribed = await ensureSubscriptions(
       { ...this.#options, ...machine, address: machine, systemIdentifier },

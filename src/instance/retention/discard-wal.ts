@@ -7,6 +7,7 @@ export interface Discarding {
   readonly segmentBytes: number;
   readonly verdicts: readonly WalVerdict[];
   readonly signal: AbortSignal;
+  readonly progress?: (() => void) | undefined;
 }
 
 /**
@@ -15,7 +16,7 @@ export interface Discarding {
  */
 export async function discardWal(
   store: Pick<ArchiveStore, 'files' | 'remove'>,
-  { segmentBytes, verdicts, signal }: Discarding,
+  { segmentBytes, verdicts, signal, progress }: Discarding,
 ): Promise<number> {
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const isBelow = (file: WalFile): boolean => {
@@ -28,6 +29,7 @@ export async function discardWal(
     if (signal.aborted) break;
     if (!isBelow(file)) continue;
     await store.remove(file);
+    progress?.();
     count += 1;
   }
   return count;

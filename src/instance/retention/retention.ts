@@ -20,6 +20,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { type RetentionSpec } from '../../core/spec/spec';
 import { newestLineage, type Histories } from '../../core/replication/timelines';
 import { type BackupCatalogue, type Listing } from '../backup/catalogue';
+import { type WorkerRun } from '../workers/worker';
 
 /** What the leader has said last, and what PostgreSQL is. */
 export interface Guidance {
@@ -41,7 +42,12 @@ export interface WalBeside {
   /** What is below these is not brought back from peers. */
   keepFrom(floors: readonly WalVerdict[]): void;
   /** Deletes what is below them; how many files that was. */
-  discard(here: WalHere, floors: readonly WalVerdict[], signal: AbortSignal): Promise<number>;
+  discard(
+    here: WalHere,
+    floors: readonly WalVerdict[],
+    signal: AbortSignal,
+    progress?: () => void,
+  ): Promise<number>;
 }
 
 export interface WalHere {
@@ -66,6 +72,13 @@ export interface Judgement {
   readonly words: ReadonlyMap<string, string>;
 }
 
+interface Verdicts {
+  readonly here: WalHere;
+  readonly listing: Listing;
+  readonly wanted: readonly BackupVerdict[];
+  readonly doomed: readonly BackupVerdict[];
+}
+
 export interface RetentionOptions {
   readonly wal: WalBeside;
   readonly signal: AbortSignal;
@@ -88,6 +101,11 @@ export class Retention {
     this.#guidance = { ...guidance, atMs: performance.now() };
   }
 
+  /** Whether the leader has sent the retention policy. */
+  get isGuided(): boolean {
+    return this.#guidance !== null;
+  }
+
   /** Whether there is a rule by which anything could go. */
   get hasRules(): boolean {
     return this.#guidance !== null && hasRules(this.#guidance.rules);
@@ -101,7 +119,31 @@ export class Retention {
   }
 
   /** Throws away what may go; `offered` are backups of peers that are not here. */
-  async apply(catalogue: JudgedCatalogue, offered: readonly BackupSummary[]): Promise<Judgement> {
+  async apply(
+    catalogue: JudgedCatalogue,
+    offered: readonly BackupSummary[],
+    run: WorkerRun = { signal: this.#options.signal, progress: () => undefined },
+  ): Promise<Judgement> {
+    const { here, listing, wanted, doomed } = await this.#judge(catalogue, offered);
+    const obstacle = this.#note(this.#obstacleTo(here, listing));
+    if (obstacle === null) await this.#remove(catalogue, doomed, run);
+    await this.#letGoOfWal(catalogue, here, obstacle === null, run);
+    return {
+      isWanted: (id) => wanted.some((each) => each.id === id),
+      words: new Map([...doomed.map(going(obstacle)), ...wanted.map(staying)]),
+    };
+  }
+
+  /** Includes the id of each offered backup that the policy would retain. Deletes nothing. */
+  async wanted(
+    catalogue: JudgedCatalogue,
+    offered: readonly BackupSummary[],
+  ): Promise<ReadonlySet<string>> {
+    const retained = this.hasRules ? (await this.#judge(catalogue, offered)).wanted : offered;
+    return new Set(retained.map(({ id }) => id));
+  }
+
+  async #judge(catalogue: JudgedCatalogue, offered: readonly BackupSummary[]): Promise<Verdicts> {
     const { wal } = this.#options;
     const here = await wal.retained();
     if (here?.systemIdentifier !== catalogue.systemIdentifier || this.#guidance === null) {
@@ -112,17 +154,13 @@ export class Retention {
     const archive = { ...here, backups: listing.backups.map((each) => summaryOf(each)) };
     const occasion = { rules, nowMs: this.#nowMs };
     const own = backupVerdicts(archive, catalogue.inUse, occasion);
-    const all = { ...archive, backups: [...archive.backups, ...offered] };
+    // An offered backup may have been copied since, and must not count twice.
+    const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
+    const all = { ...archive, backups: [...archive.backups, ...missing] };
     const wanted = backupVerdicts(all, catalogue.inUse, occasion).filter(isKept);
     // What is about to be copied may build on what nothing here needs.
     const doomed = own.filter((each) => !isKept(each) && !wanted.some(({ id }) => id === each.id));
-    const obstacle = this.#note(this.#obstacleTo(here, listing));
-    if (obstacle === null) await this.#remove(catalogue, doomed);
-    await this.#letGoOfWal(catalogue, here, obstacle === null);
-    return {
-      isWanted: (id) => wanted.some((each) => each.id === id),
-      words: new Map([...doomed.map(going(obstacle)), ...wanted.map(staying)]),
-    };
+    return { here, listing, wanted, doomed };
   }
 
   /** Why nothing may be thrown away now; null: nothing speaks against it. */
@@ -142,11 +180,18 @@ export class Retention {
   }
 
   /** Increments before what they build on. */
-  async #remove(catalogue: JudgedCatalogue, doomed: readonly BackupVerdict[]): Promise<void> {
+  async #remove(
+    catalogue: JudgedCatalogue,
+    doomed: readonly BackupVerdict[],
+    { signal, progress }: WorkerRun,
+  ): Promise<void> {
     const { log } = this.#options;
     for (const { id, because } of doomed.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
+      // After a stall, the verdicts may be out of date.
+      if (signal.aborted) return;
       try {
         await catalogue.remove(id);
+        progress();
         log.info('A backup was thrown away', { id, because });
       } catch (error) {
         if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
@@ -156,8 +201,13 @@ export class Retention {
   }
 
   /** After the backups, so that whatever a crash leaves can be restored. */
-  async #letGoOfWal(catalogue: JudgedCatalogue, here: WalHere, mayGo: boolean): Promise<void> {
-    const { wal, signal, log } = this.#options;
+  async #letGoOfWal(
+    catalogue: JudgedCatalogue,
+    here: WalHere,
+    mayGo: boolean,
+    { signal, progress }: WorkerRun,
+  ): Promise<void> {
+    const { wal, log } = this.#options;
     const { backups, broken } = await catalogue.list();
     const left: KeptArchive = { ...here, backups: backups.map((each) => summaryOf(each)) };
     const { replayedLsn = null } = this.#guidance ?? {};
@@ -165,7 +215,7 @@ export class Retention {
     wal.keepFrom(this.hasRules ? walFloors(everywhere, replayedLsn) : []);
     if (!mayGo || !this.hasRules || broken.length > 0) return;
     const floors = walFloors(left, replayedLsn);
-    const files = await wal.discard(here, floors, signal);
+    const files = await wal.discard(here, floors, signal, progress);
     if (files === 0) return;
     const because = floors.map((each) => each.because);
     log.info('WAL that no backup needs was thrown away', { files, because });

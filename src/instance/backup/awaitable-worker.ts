@@ -1,0 +1,42 @@
+/** A supervised worker whose next run can be requested and awaited. */
+import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
+import { type Worker } from '../workers/worker';
+
+export class AwaitableWorker {
+  readonly supervised: SupervisedWorker;
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(supervisor: Supervisor, worker: Omit<Worker, 'isDue'>) {
+    this.supervised = supervisor.start({
+      ...worker,
+      isEnabled: () => {
+        const isEnabled = worker.isEnabled?.() ?? true;
+        if (!isEnabled) for (const resolve of this.#waiting.splice(0)) resolve();
+        return isEnabled;
+      },
+      run: async (run) => {
+        const waiting = this.#waiting.splice(0);
+        try {
+          await worker.run(run);
+        } finally {
+          for (const resolve of waiting) resolve();
+          // A request that arrived during a failed run must not wait for the backoff.
+          setImmediate(() => {
+            if (this.#waiting.length > 0) this.supervised.wake();
+          });
+        }
+      },
+    });
+  }
+
+  /**
+   * Resolves after a run that started after this call, or when the worker is disabled. It does not
+   * reject, because the supervisor reports failures.
+   */
+  async runOnce(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#waiting.push(resolve);
+      this.supervised.wake();
+    });
+  }
+}

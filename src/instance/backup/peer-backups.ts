@@ -1,0 +1,132 @@
+/** Discovers the backups that only peers have, and copies them to this server. */
+import { type PeerClient } from '../../adapters/control/peer-client';
+import { type Log } from '../../adapters/log';
+import { within } from '../../adapters/time-limit';
+import { summaryOf, type BackupSummary } from '../../core/backup/task';
+import { messageOf, OperatingError } from '../../core/errors';
+import { WORKER_FAILED } from '../../core/workers';
+import { type WorkerRun } from '../workers/worker';
+import { type BackupCatalogue } from './catalogue';
+import { BackupCopies } from './copies';
+
+export type BackupSources = Pick<PeerClient, 'backupsOf' | 'filesOfBackup' | 'openBackupFile'>;
+
+export interface PeerBackupsOptions {
+  readonly peers: BackupSources;
+  readonly onDiscovered: () => void;
+  readonly onCopied: () => Promise<unknown>;
+  readonly log: Log;
+}
+
+interface Offer {
+  readonly peer: string;
+  readonly backup: BackupSummary;
+  /** Counted before each copy starts, so that a stalled attempt is included. */
+  attempts: number;
+}
+
+const REQUEST_TIMEOUT_MS = 15_000;
+
+export class PeerBackups {
+  readonly copies: BackupCopies;
+  readonly #catalogue: BackupCatalogue;
+  readonly #options: PeerBackupsOptions;
+  /** By peer, oldest backup first. */
+  readonly #offers = new Map<string, readonly Offer[]>();
+
+  constructor(catalogue: BackupCatalogue, options: PeerBackupsOptions) {
+    this.#catalogue = catalogue;
+    this.#options = options;
+    const { peers } = options;
+    this.copies = new BackupCopies(catalogue, {
+      listFiles: (peer, id, signal) => peers.filesOfBackup(peer, id, signal),
+      openFile: (peer, id, path, signal) => peers.openBackupFile(peer, { id, path }, signal),
+    });
+  }
+
+  /** The backups that this server lacked at the last discovery, each listed once. */
+  get offered(): readonly BackupSummary[] {
+    const offers = [...this.#offers.values()].flat();
+    return [...new Map(offers.map(({ backup }) => [backup.id, backup])).values()];
+  }
+
+  /** Queries all peers concurrently, so that an unresponsive peer does not hide the others. */
+  async discover(peers: readonly string[], run: WorkerRun): Promise<void> {
+    for (const peer of this.#offers.keys()) if (!peers.includes(peer)) this.#offers.delete(peer);
+    const local = new Set(await this.#catalogue.ids());
+    const failures = await Promise.all(peers.map((peer) => this.#discoverAt(peer, local, run)));
+    throwFirst(failures.flat());
+  }
+
+  /**
+   * Copies the oldest backup first, because an incremental backup needs its parent. Retries come
+   * last, so that a copy that always hangs cannot starve the others.
+   */
+  async copy(isWanted: (id: string) => boolean, { signal, progress }: WorkerRun): Promise<void> {
+    const offers = [...this.#offers.values()].flat().toSorted((a, b) => a.attempts - b.attempts);
+    const failures = new Map<string, readonly OperatingError[]>();
+    for (const offer of offers) {
+      const { peer } = offer;
+      const { id } = offer.backup;
+      signal.throwIfAborted();
+      if (!isWanted(id) || (await this.#catalogue.ids()).includes(id)) continue;
+      offer.attempts += 1;
+      try {
+        await this.copies.pull({ peer, id, signal, onProgress: progress });
+      } catch (error) {
+        const failure = unlessDown(`copy backup ${id} from ${peer}`, error);
+        failures.set(id, [...(failures.get(id) ?? []), ...failure]);
+        continue;
+      }
+      failures.delete(id);
+      this.#options.log.info('Copied a backup from a peer', { id, peer });
+      await this.#options.onCopied();
+    }
+    throwFirst([...failures.values()].flat());
+  }
+
+  async #discoverAt(
+    peer: string,
+    local: ReadonlySet<string>,
+    { signal, progress }: WorkerRun,
+  ): Promise<readonly OperatingError[]> {
+    const failures: OperatingError[] = [];
+    const request = <T>(action: string, send: (limit: AbortSignal) => Promise<T>) =>
+      within(REQUEST_TIMEOUT_MS, [signal], send).catch((error: unknown) => {
+        failures.push(...unlessDown(action, error));
+        return null;
+      });
+    const describe = async (id: string): Promise<Offer | null> =>
+      await request(`read the description of backup ${id} on ${peer}`, async (limit) => {
+        const backup = await this.copies.describe(peer, id, limit);
+        progress();
+        return { peer, backup: summaryOf({ ...backup, verification: null }), attempts: 0 };
+      });
+    const ids = await request(`list the backups of ${peer}`, (limit) =>
+      this.#options.peers.backupsOf(peer, this.#catalogue.systemIdentifier, limit),
+    );
+    // A description never changes, so it is requested only once.
+    const known = new Map(this.#offers.get(peer)?.map((offer) => [offer.backup.id, offer]));
+    const offers: Offer[] = [];
+    for (const id of ids ?? []) {
+      const offer = local.has(id) ? null : (known.get(id) ?? (await describe(id)));
+      if (offer !== null) offers.push(offer);
+    }
+    this.#offers.set(peer, offers);
+    if (offers.some(({ backup }) => !known.has(backup.id))) this.#options.onDiscovered();
+    return failures;
+  }
+}
+
+/** A peer without a running container is not a failure here: `ServersReady` reports it. */
+function unlessDown(action: string, error: unknown): readonly OperatingError[] {
+  const code = error instanceof OperatingError ? error.code : WORKER_FAILED;
+  if (code === 'PeerUnknown') return [];
+  return [new OperatingError('transient', code, `could not ${action}: ${messageOf(error)}`, error)];
+}
+
+function throwFirst([first, ...others]: readonly OperatingError[]): void {
+  if (first === undefined) return;
+  const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+  throw new OperatingError(first.kind, first.code, `${first.message}${more}`, first);
+}

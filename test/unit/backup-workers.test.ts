@@ -1,0 +1,232 @@
+/** The backup workers of two servers, with real files and the real peer protocol. */
+import childProcess from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type Server } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { expect } from 'chai';
+import sinon from 'sinon';
+import { createLogger } from 'winston';
+import { PeerClient } from '../../src/adapters/control/peer-client';
+import { createPeerServer } from '../../src/adapters/control/peer-server';
+import { inventoryOf } from '../../src/core/archive/inventory';
+import { type Backup } from '../../src/core/backup/backup';
+import { Backups } from '../../src/instance/backup/backups';
+import { listFiles } from '../../src/instance/backup/list-files';
+import { parseFileList } from '../../src/instance/backup/parse-file-list';
+import { verifyBackup } from '../../src/instance/backup/verify';
+import { Supervisor } from '../../src/instance/workers/supervisor';
+import { type Worker } from '../../src/instance/workers/worker';
+import { eventually } from '../support/eventually';
+
+const systemIdentifier = '7575';
+const key = Buffer.alloc(32, 1);
+const log = createLogger({ silent: true });
+const { signal } = new AbortController();
+const until = (check: () => unknown): Promise<unknown> =>
+  eventually(() => Promise.resolve(check()));
+
+class TestServer {
+  readonly volume = mkdtempSync(join(tmpdir(), 'pgswarm-backup-workers-'));
+  readonly supervisor = new Supervisor(log);
+  readonly discard = sinon.stub().resolves(0);
+  readonly backups: Backups;
+  readonly #start = sinon.spy(this.supervisor, 'start');
+
+  constructor(peers: PeerClient) {
+    const { volume, supervisor, discard } = this;
+    const inventory = inventoryOf([]);
+    const here = { systemIdentifier, segmentBytes: 2 ** 24, inventory, everywhere: inventory };
+    const retained = () => Promise.resolve({ ...here, histories: {} });
+    this.backups = new Backups({
+      ...{ cluster: 'orders', machine: null as never, dataDirectory: '', binDirectory: '' },
+      ...{ volume, supervisor, peers, log },
+      wal: { isPaused: false, retained, keepFrom: () => undefined, discard },
+    });
+    const rules = { keep: 5, maxAgeMs: null };
+    this.backups.guide({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
+    this.backups.use(systemIdentifier);
+  }
+
+  get failures(): readonly string[] {
+    return this.supervisor
+      .report()
+      .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure.reason}`]));
+  }
+
+  get ids(): readonly string[] {
+    return this.backups.ids(systemIdentifier).toSorted();
+  }
+
+  path(inner: string): string {
+    return join(this.volume, systemIdentifier, 'backups', inner);
+  }
+
+  /** Starts a run of one worker with changed settings. */
+  wake(name: string, changes: Partial<Worker> = {}): void {
+    const call = this.#start.getCalls().find(({ args }) => args[0].name === name)!;
+    Object.assign(call.args[0], changes);
+    call.returnValue.wake();
+  }
+
+  async dump(id: string, count = 1, folder = 'data'): Promise<void> {
+    const at = '2020-01-01T00:00:00.000Z';
+    const backup: Backup = {
+      ...({ method: 'dump', format: 'plain', compression: 'none' } as const),
+      ...{ id, cluster: 'orders', server: 'pg2', systemIdentifier, postgresVersion: '17.6' },
+      ...{ parent: null, wal: null, spec: null, startedAt: at, stoppedAt: at, bytes: 5 },
+      because: 'a test',
+    };
+    const catalogue = await this.backups.catalogue();
+    await catalogue.within('backup', id, async (directory) => {
+      mkdirSync(join(directory, folder), { recursive: true });
+      for (let n = 0; n < count; n += 1) writeFileSync(join(directory, folder, `${n}`), `row ${n}`);
+      await catalogue.commit(directory, backup, await listFiles(directory, new Map(), signal));
+    });
+    await this.backups.lookAfter();
+  }
+}
+
+describe('backup workers', function () {
+  this.timeout(30_000);
+  let own: TestServer;
+  let peer: TestServer;
+  let server: Server;
+  let client: PeerClient;
+
+  beforeEach(async () => {
+    peer = new TestServer(null as never);
+    server = createPeerServer({
+      ...{ cluster: 'orders', server: 'pg2', key, log, backups: peer.backups },
+      onPromise: () => ({ promised: true }),
+      archive: null as never,
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    const resolve = (name: string) => Promise.resolve(name === 'down' ? [] : ['127.0.0.1']);
+    client = new PeerClient({ cluster: 'orders', key, port, resolve });
+    own = new TestServer(client);
+    await own.backups.lookAfter();
+    own.backups.know(['down', 'pg2']);
+  });
+
+  afterEach(() => {
+    sinon.restore();
+    client.close();
+    server.closeAllConnections();
+    server.close();
+    for (const { backups, volume } of [own, peer]) {
+      backups.close();
+      rmSync(volume, { recursive: true, force: true });
+    }
+  });
+
+  it('report a peer that returns an error, but not a peer that is down', async () => {
+    await own.backups.lookAfter();
+    expect(own.failures).to.deep.equal([]);
+    await peer.dump('a');
+    own.backups.know(['misdirected', 'pg2']);
+    await own.backups.lookAfter();
+    expect([own.ids, own.failures]).to.deep.equal([['a'], ['backup-discovery: NotAnswered']]);
+  });
+
+  it('report a failed copy until it succeeds, and copy the other backups', async () => {
+    await peer.dump('a');
+    await peer.dump('b');
+    writeFileSync(peer.path('a/data/0'), 'wrong');
+    await own.backups.lookAfter();
+    await until(() =>
+      expect([own.ids, own.failures]).to.deep.equal([['b'], ['backup-copy: CopyDamaged']]),
+    );
+    writeFileSync(peer.path('a/data/0'), 'row 0');
+    await own.backups.lookAfter();
+    await until(() => expect([own.ids, own.failures]).to.deep.equal([['a', 'b'], []]));
+  });
+
+  it('report a hung copy, and copy the other backups before retrying it', async () => {
+    await peer.dump('a');
+    await peer.dump('b');
+    sinon
+      .stub(peer.backups, 'openFile')
+      .callThrough()
+      .withArgs('a', 'data/0')
+      .callsFake(() => Promise.resolve({ bytes: 5, stream: new PassThrough() }));
+    own.wake('backup-copy', { stallAfterMs: 300, maxBackoffMs: 1 });
+    own.wake('backup-discovery');
+    await until(() =>
+      expect([own.ids, own.failures]).to.deep.equal([['b'], ['backup-copy: WorkerStalled']]),
+    );
+  });
+
+  for (const [reason, discard] of [
+    ['WorkerFailed', () => Promise.reject(new Error('EIO'))],
+    ['WorkerStalled', () => new Promise(() => undefined)],
+  ] as const) {
+    it(`continue to copy while retention reports ${reason}`, async () => {
+      own.discard.callsFake(discard);
+      own.wake('backup-retention', { stallAfterMs: 150 });
+      await until(() => expect(own.failures).to.deep.equal([`backup-retention: ${reason}`]));
+      await peer.dump('a');
+      own.wake('backup-discovery');
+      await until(() => expect(own.ids).to.deep.equal(['a']));
+    });
+  }
+
+  it('report an unreadable backup, which suspends retention', async () => {
+    mkdirSync(own.path('x'));
+    await own.backups.lookAfter();
+    expect(own.failures).to.deep.equal(['backup-catalogue: BackupBroken']);
+  });
+
+  it('copy a backup whose file list exceeds 1 MB, even from a 0.2.0 peer', async () => {
+    const folder = `${'x'.repeat(250)}/`.repeat(14);
+    await peer.dump('a', 300, folder);
+    expect(await client.filesOfBackup('pg2', 'a', signal))
+      .to.have.property('files')
+      .with.length(2);
+    const complete = await peer.backups.files('a');
+    expect(JSON.stringify(complete).length).to.be.above(1024 ** 2);
+    sinon.stub(peer.backups, 'files').resolves(complete);
+    await own.backups.lookAfter();
+    for (let n = 0; n < 300; n += 1) {
+      expect(readFileSync(own.path(`a/${folder}${n}`), 'utf8')).to.equal(`row ${n}`);
+    }
+  });
+
+  it('verify many files with few processes', async () => {
+    await peer.dump('a', 600);
+    const catalogue = await peer.backups.catalogue();
+    const options = { catalogue, binDirectory: '', machine: null as never, signal };
+    writeFileSync(peer.path('a/data/99'), 'wrong');
+    const spawn = sinon.spy(childProcess, 'spawn');
+    expect((await verifyBackup('a', options)).problem).to.equal('data/99 is not what was written');
+    expect(spawn.callCount).to.equal(2);
+    rmSync(peer.path('a/data/7'));
+    expect((await verifyBackup('a', options)).problem).to.include('data/7: No such file');
+  });
+});
+
+describe('a long file list', () => {
+  const sha256 = 'ab'.repeat(32);
+  const files = Array.from({ length: 9000 }, (_, bytes) => ({
+    path: `d${bytes}/,{"path":,{`,
+    bytes,
+    sha256,
+  }));
+  const text = JSON.stringify({ directories: ['d'], files });
+
+  it('is parsed exactly, without blocking the event loop', async () => {
+    const turn = sinon.spy();
+    setImmediate(turn);
+    expect(JSON.stringify(await parseFileList(text))).to.equal(text);
+    expect(turn.called).to.equal(true);
+  });
+
+  it('is rejected if it is incomplete or any entry is invalid', async () => {
+    expect(await parseFileList(text.slice(0, -500))).to.equal('it is not JSON');
+    expect(await parseFileList(text.replace('d5000/', '../'))).to.include('outside of the backup');
+  });
+});
