@@ -1,0 +1,78 @@
+/** Determines how far a restore from the store alone can recover on the cluster's timeline. */
+import { isUsable, reachOf, type BaseBackup } from '../archive/backups';
+import { describeRange, type SegmentRange } from '../archive/inventory';
+import { nameOfSegment, parseSegment, segmentAt, segmentStart } from '../archive/wal-files';
+import { belongs } from '../archive/way';
+import { formatLsn, furthestLsn, lsnBytes, type Lsn } from '../postgres/lsn';
+import { historyFile, lineageOf, type Histories, type Lineage } from '../replication/timelines';
+import { BACKUPS, OPEN } from './items';
+import { type RestoreObstacle } from './report';
+import { type Run, type StoreIndex } from './store-index';
+
+export interface StoreContents {
+  readonly index: StoreIndex;
+  readonly segmentBytes: number;
+  /** Complete and readable in the store. */
+  readonly backups: readonly BaseBackup[];
+  /** The amount of WAL that a run of an open segment is known to contain. */
+  readonly openBytes: (run: Run) => number;
+}
+
+export type Coverage =
+  | { readonly obstacle: RestoreObstacle }
+  | { readonly obstacle: null; readonly lineage: Lineage; readonly lsn: Lsn };
+
+const blocked = (reason: RestoreObstacle['reason'], message: string): Coverage => ({
+  obstacle: { reason, message },
+});
+
+export function coverageOf(store: StoreContents, timeline: number, histories: Histories): Coverage {
+  const { index, segmentBytes, backups } = store;
+  if (backups.length === 0) {
+    const unreadable = index.idsIn(BACKUPS).findLast((id) => index.unreadable.has(BACKUPS + id));
+    return unreadable === undefined
+      ? blocked('NoBackup', 'the store contains no complete base backup')
+      : blocked('RemoteKeyMissing', `no key in the secret decrypts backup ${unreadable}`);
+  }
+  const lineage = lineageOf(timeline, histories);
+  const history = historyFile(timeline);
+  if (lineage === null || (timeline > 1 && index.readable(history) === undefined)) {
+    return blocked('HistoryMissing', `timeline history file ${history} is missing or unreadable`);
+  }
+  const foreign = [...index.metadata].find(
+    (entry) => entry.endsWith('.history') && (entry > history || index.hashes(entry).size > 1),
+  );
+  if (foreign !== undefined) {
+    const message = `${foreign} in the store does not match the cluster's timeline ${timeline}`;
+    return blocked('HistoryConflict', message);
+  }
+  const contents = { segmentBytes, backups, inventory: index.inventory };
+  const newest = reachOf(contents, lineage).findLast(isUsable);
+  if (newest === undefined) {
+    return blocked('NoBackup', `no backup in the store can be recovered to timeline ${timeline}`);
+  }
+  return newest.hole === null
+    ? withOpenSegment(store, lineage, newest.untilLsn)
+    : missing(newest.hole, segmentBytes);
+}
+
+const missing = (hole: SegmentRange, segmentBytes: number): Coverage =>
+  blocked('WalMissing', `the store lacks ${describeRange(hole, segmentBytes)}`);
+
+/** An open segment counts only if it directly follows the complete ones. */
+function withOpenSegment(store: StoreContents, lineage: Lineage, endLsn: Lsn): Coverage {
+  const { index, segmentBytes, openBytes } = store;
+  const next = segmentAt(endLsn, segmentBytes);
+  let bytes = 0;
+  for (const entry of index.open) {
+    const segment = parseSegment(entry.slice(OPEN.length), segmentBytes);
+    if (segment === null || !belongs(segment, lineage, segmentBytes)) continue;
+    if (segment.number > next) {
+      const name = nameOfSegment(segment, segmentBytes);
+      return blocked('WalMissing', `the store lacks WAL between ${endLsn} and segment ${name}`);
+    }
+    if (segment.number === next) bytes = Math.max(...index.runs(entry).map(openBytes));
+  }
+  const openLsn = formatLsn(lsnBytes(segmentStart(next, segmentBytes)) + BigInt(bytes));
+  return { obstacle: null, lineage, lsn: furthestLsn([endLsn, openLsn]) ?? endLsn };
+}

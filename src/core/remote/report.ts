@@ -1,0 +1,37 @@
+/** What the operator and the uploading server tell each other about the off-site copy. */
+import { type Lsn } from '../postgres/lsn';
+
+/** Every commit acknowledged before `at` (ISO 8601) lies at or before this WAL position. */
+export interface TimedPosition {
+  readonly timeline: number;
+  readonly lsn: Lsn;
+  readonly at: string;
+}
+
+/** Sent to the uploader with every heartbeat answer. */
+export interface UploadContext {
+  /** Distinguishes this cluster from earlier clusters with the same name. */
+  readonly clusterUid: string;
+  /** Null if the operator has no recent report from a primary. */
+  readonly primary: TimedPosition | null;
+}
+
+/** Why the store alone cannot restore the latest state of the cluster. */
+export interface RestoreObstacle {
+  readonly reason:
+    'NoBackup' | 'HistoryMissing' | 'HistoryConflict' | 'WalMissing' | 'RemoteKeyMissing';
+  readonly message: string;
+}
+
+/** The result of the last listing, updated with the uploads and deletions since then. */
+export interface StoreReport {
+  /** Time since the last complete listing started. */
+  readonly listingAgeMs: number;
+  /** The listing is stale beyond this age, which depends on the size of the store. */
+  readonly listingMaxAgeMs: number;
+  readonly restorableUntil: string | null;
+  readonly obstacle: RestoreObstacle | null;
+  /** Files and backups that only an old key decrypts; null if the secret has a single key. */
+  readonly oldKeyItems: number | null;
+  readonly warnings: readonly string[];
+}
