@@ -1,16 +1,25 @@
 /** The copy off site of one database: items, encrypted and in parts. */
+import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, OperatingError } from '../../core/errors';
 import { REMOTE_SECRET_FILE } from '../../core/names';
-import { itemsOf, renderPart, type Items, type ItemSeen, type Part } from '../../core/remote/parts';
+import {
+  itemsOf,
+  parsePart,
+  renderPart,
+  type Items,
+  type ItemSeen,
+  type Part,
+} from '../../core/remote/parts';
 import { parseRemoteSecret } from '../../core/remote/secret';
 import { type RemoteSpec } from '../../core/remote/spec';
+import { type KeyState } from '../../core/remote/store-index';
 import { FolderStore } from './folder-store';
 import { inParts } from './in-parts';
 import { type ObjectStore } from './object-store';
 import { S3Store } from './s3-store';
-import { seal, unseal } from './sealing';
+import { keyId, keyIdOfSealed, seal, unseal } from './sealing';
 
 export interface RemotePlace {
   readonly spec: RemoteSpec;
@@ -28,13 +37,51 @@ export interface Copying {
   readonly onPart?: () => Promise<void>;
 }
 
+/** A run id consists of this many digits of the key id, followed by as many random digits. */
+const KEY_TAG_DIGITS = 8;
+
 export class Remote {
   readonly #store: ObjectStore;
   readonly #keys: readonly Buffer[];
+  readonly #keyTags: readonly string[];
 
   constructor(store: ObjectStore, keys: readonly Buffer[]) {
     this.#store = store;
     this.#keys = keys;
+    this.#keyTags = keys.map((key) => keyId(key).slice(0, KEY_TAG_DIGITS));
+  }
+
+  get hasOldKeys(): boolean {
+    return this.#keys.length > 1;
+  }
+
+  newRun(): string {
+    return `${this.#keyTags[0] ?? ''}${randomBytes(KEY_TAG_DIGITS / 2).toString('hex')}`;
+  }
+
+  /** Null if the id names no key of the secret: the key was removed, or 0.2.0 wrote the run. */
+  keyOfRun(run: string): KeyState | null {
+    const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));
+    if (position < 0) return null;
+    return position === 0 ? 'current' : 'old';
+  }
+
+  /** Downloads the part. Throws if it cannot be decrypted. */
+  async keyOfPart(base: string, part: Part, signal: AbortSignal): Promise<KeyState> {
+    const name = `${base}/${renderPart(part)}`;
+    const sealed = await this.#store.get(name, signal);
+    unseal(this.#keys, name, sealed);
+    return this.keyOfRun(keyIdOfSealed(sealed)) ?? 'unreadable';
+  }
+
+  /** Lists the parts whose names below `base` start with `prefix`, page by page. */
+  async *parts(base: string, prefix: string, signal: AbortSignal): AsyncGenerator<readonly Part[]> {
+    const names = await this.#store.list(`${base}/${prefix}`, signal);
+    yield names.flatMap((name) => parsePart(name.slice(base.length + 1)) ?? []);
+  }
+
+  async removePart(base: string, part: Part, signal: AbortSignal): Promise<void> {
+    await this.#store.remove(`${base}/${renderPart(part)}`, signal);
   }
 
   /** The system identifiers of the databases that there are of a cluster. */
@@ -47,7 +94,11 @@ export class Remote {
 
   async items(base: string, signal: AbortSignal): Promise<Items> {
     const names = await this.#store.list(`${base}/`, signal);
-    return itemsOf(names.map((name) => name.slice(base.length + 1)));
+    const rank = (run: string): number => ['current', 'old', null].indexOf(this.keyOfRun(run));
+    return itemsOf(
+      names.map((name) => name.slice(base.length + 1)),
+      rank,
+    );
   }
 
   /** Returns when all of it is there. What `seen` has of the same run is not sent again. */
@@ -74,7 +125,7 @@ export class Remote {
   async *get(
     base: string,
     item: string,
-    { whole }: ItemSeen,
+    { runs, whole, alternatives = [] }: ItemSeen,
     signal: AbortSignal,
   ): AsyncGenerator<Buffer> {
     if (whole === null) {
@@ -82,7 +133,16 @@ export class Remote {
     }
     const { run, parts } = whole;
     for (let index = 0; index < parts; index += 1) {
-      yield await this.getPart(base, { item, run, index, isLast: index === parts - 1 }, signal);
+      try {
+        yield await this.getPart(base, { item, run, index, isLast: index === parts - 1 }, signal);
+      } catch (error) {
+        // Runs can differ in their compressed bytes, so another run is only read from its start.
+        const [next, ...rest] = alternatives;
+        const isUnreadable = error instanceof OperatingError && error.kind === 'refused';
+        if (index > 0 || next === undefined || !isUnreadable) throw error;
+        yield* this.get(base, item, { runs, whole: next, alternatives: rest }, signal);
+        return;
+      }
     }
   }
 

@@ -15,6 +15,12 @@ const ALGORITHM = 'aes-256-gcm';
 const idOf = (key: Buffer): Buffer =>
   createHash('sha256').update('pgswarm remote key').update(key).digest().subarray(0, KEY_ID_BYTES);
 
+/** The key's public identifier in hexadecimal. */
+export const keyId = (key: Buffer): string => idOf(key).toString('hex');
+
+export const keyIdOfSealed = (bytes: Buffer): string =>
+  bytes.toString('hex', MARK.length, MARK.length + KEY_ID_BYTES);
+
 export function seal(key: Buffer, name: string, content: Buffer): Buffer {
   const nonce = randomBytes(NONCE_BYTES);
   const cipher = createCipheriv(ALGORITHM, key, nonce).setAAD(Buffer.from(name));

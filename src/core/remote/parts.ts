@@ -4,10 +4,11 @@
  *     <cluster>/<system identifier>/wal/<folder>/<stored file>/<run>/000000
  *     <cluster>/<system identifier>/backups/<id>/<run>/000000 … 000017.end
  *     <cluster>/<system identifier>/about/<id>/<run>/000000.end
+ *     <cluster>/<system identifier>/owner/<cluster uid>/<run>/000000.end
  *
- * `backups` are tar archives of a backup's folder, `about` its `backup.json` alone. An item is there as soon as
- * all parts of one run are, of which the last one says that it is. Whoever is cut short leaves parts that nobody
- * takes for an item. The run is made of what is copied: the same content goes on where it was cut short.
+ * `backups` holds a tar archive of each backup's folder, and `about` its `backup.json`. A run is one upload of an
+ * item. It is complete when its final part and all earlier parts exist. Since 0.3.0, the first half of a run id
+ * identifies the encryption key.
  */
 
 export const PART_BYTES = 4 * 1024 * 1024;
@@ -25,6 +26,8 @@ export interface ItemSeen {
   readonly runs: ReadonlyMap<string, ReadonlySet<number>>;
   /** The run that is complete, and of how many parts; null: none is. */
   readonly whole: { readonly run: string; readonly parts: number } | null;
+  /** Further complete runs, which may use other keys; absent if there are none. */
+  readonly alternatives?: readonly { readonly run: string; readonly parts: number }[];
 }
 
 export type Items = ReadonlyMap<string, ItemSeen>;
@@ -42,8 +45,8 @@ export function parsePart(name: string): Part | null {
   return { item, run, index: Number(index), isLast: end !== undefined };
 }
 
-/** By item. */
-export function itemsOf(names: Iterable<string>): Items {
+/** Groups names by item. Of several complete runs, the one with the lowest rank becomes `whole`. */
+export function itemsOf(names: Iterable<string>, rank: (run: string) => number = () => 0): Items {
   const found = new Map<string, Map<string, { seen: Set<number>; last: number | null }>>();
   for (const name of names) {
     const part = parsePart(name);
@@ -58,12 +61,16 @@ export function itemsOf(names: Iterable<string>): Items {
   }
   return new Map(
     [...found].map(([item, runs]) => {
-      const whole = [...runs].find(([, { seen, last }]) => last !== null && seen.size === last + 1);
+      const [whole = null, ...alternatives] = [...runs]
+        .filter(([, { seen, last }]) => last !== null && seen.size === last + 1)
+        .map(([run, { seen }]) => ({ run, parts: seen.size }))
+        .toSorted((a, b) => rank(a.run) - rank(b.run));
       return [
         item,
         {
           runs: new Map([...runs].map(([run, { seen }]) => [run, seen])),
-          whole: whole === undefined ? null : { run: whole[0], parts: whole[1].seen.size },
+          whole,
+          ...(alternatives.length === 0 ? {} : { alternatives }),
         },
       ];
     }),
