@@ -14,6 +14,7 @@ import type { VolumeSpace } from './disk-space';
 import type { LogicalSlotReport } from './postgres/logical-slots';
 import type { Logins } from './postgres/logins';
 import type { Lsn } from './postgres/lsn';
+import type { StoreReport, UploadContext } from './remote/report';
 import type { RestoreOrder } from './restore/bootstrap';
 import type { TrialOrder, TrialWork } from './restore/trial';
 import type {
@@ -284,6 +285,8 @@ export interface RemoteReport {
   readonly behindMs: number | null;
   /** Backups that are there. */
   readonly backups: number;
+  /** Absent until the store has been listed, and in reports of versions before 0.3.0. */
+  readonly store?: StoreReport;
   readonly problem: (Problem & { readonly forMs: number }) | null;
 }
 
@@ -587,6 +590,8 @@ export interface HeartbeatAnswer {
   readonly positions: Readonly<Record<string, Lsn>>;
   /** Nothing is to be archived for this long; null: archiving goes on. */
   readonly archivePauseMs: number | null;
+  /** Sent only to the server that uploads the off-site copy, since 0.3.0. */
+  readonly offSite?: UploadContext;
   /** What time it is for the leader, in ISO 8601; absent: an earlier version. */
   readonly now?: string;
   /**

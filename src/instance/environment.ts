@@ -23,6 +23,8 @@ export interface InstanceEnvironment {
   readonly sourceVolume: string;
   /** Where a volume that leads off site is mounted. */
   readonly remoteVolume: string;
+  /** The interval between listings of the off-site store. */
+  readonly remoteListMs: number;
   /** The program that PostgreSQL runs for every WAL file. */
   readonly walCommand: string;
   readonly secretsDirectory: string;
@@ -50,6 +52,7 @@ export interface InstanceEnvironment {
 
 const STOP_GRACE_MS = 60_000;
 const START_TIMEOUT_MS = 5 * 60_000;
+const REMOTE_LIST_MS = 5 * 60_000;
 const UNLOCKED =
   'The data volume is not locked. Start the instance manager through the entrypoint of the image.';
 
@@ -80,6 +83,7 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): InstanceEnvironm
     archiveVolume: text('PGSWARM_ARCHIVE_DIR', '/var/lib/pgswarm/archive'),
     sourceVolume: text('PGSWARM_SOURCE_DIR', '/var/lib/pgswarm/source'),
     remoteVolume: text('PGSWARM_REMOTE_DIR', '/var/lib/pgswarm/remote'),
+    remoteListMs: number('PGSWARM_REMOTE_LIST_MS', REMOTE_LIST_MS),
     walCommand: text('PGSWARM_WAL_COMMAND', '/usr/local/bin/pgswarm-wal'),
     secretsDirectory: text('PGSWARM_SECRETS_DIR', '/run/secrets'),
     runDirectory,

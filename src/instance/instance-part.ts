@@ -1,5 +1,6 @@
 /** Work that goes on beside PostgreSQL, as the instance sees it. */
 import { type Assignment, type PostgresReport, type Report } from '../core/protocol';
+import { type UploadContext } from '../core/remote/report';
 
 /** What the leader has said, and what this server knows of itself then. */
 export interface Told {
@@ -8,6 +9,7 @@ export interface Told {
   readonly archivePauseMs: number | null;
   /** The leader's clock; null: it does not say. */
   readonly leaderMs: number | null;
+  readonly offSite?: UploadContext | undefined;
   readonly postgres: PostgresReport;
 }
 

@@ -213,7 +213,7 @@ export class Instance {
 
   /** Tells every part what the leader has said. */
   #spread(answer: ControlAnswer, sentAtMs: number): void {
-    const { assignment, archivePauseMs, now } = answer;
+    const { assignment, archivePauseMs, now, offSite } = answer;
     const { reportEveryMs } = assignment;
     const { postgres, others } = this.#parts;
     postgres.pollEveryMs = reportEveryMs < URGENT_REPORT_MS ? URGENT_POLL_MS : reportEveryMs;
@@ -221,7 +221,7 @@ export class Instance {
     const leaderMs = now === undefined ? null : Date.parse(now);
     const { report } = postgres;
     for (const part of others) {
-      part.follow?.({ assignment, archivePauseMs, leaderMs, postgres: report });
+      part.follow?.({ assignment, archivePauseMs, leaderMs, offSite, postgres: report });
     }
     this.#tenure.answered(answer, sentAtMs);
   }

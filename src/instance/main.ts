@@ -7,6 +7,7 @@ import { PeerClient } from '../adapters/control/peer-client';
 import { createPeerServer } from '../adapters/control/peer-server';
 import { deriveEndpointKey } from '../adapters/keys';
 import { createLog, type Log } from '../adapters/log';
+import { openRemote } from '../adapters/remote/remote';
 import { baseBackupsOf } from '../core/archive/backups';
 import { walEndOf } from '../core/archive/behind';
 import { type Upstream, type VolumeReport } from '../core/protocol';
@@ -159,7 +160,10 @@ async function openArchives(
   });
   const { cluster, secretsDirectory, remoteVolume } = environment;
   const remote = new RemoteCopies({
-    ...{ cluster, archive, backups, secretsDirectory, volume: remoteVolume, log },
+    ...{ cluster, archive, backups, supervisor, log },
+    spoolDirectory: spoolFolder(dataVolume),
+    listEveryMs: environment.remoteListMs,
+    connect: async (spec) => await openRemote({ spec, secretsDirectory, volume: remoteVolume }),
   });
   const { walCommand, previewPort } = environment;
   const places = { volume: archiveVolume, runDirectory, walCommand, previewPort, binDirectory };

@@ -81,9 +81,10 @@ export const partsOf = (components: Components): readonly InstancePart[] => {
     },
     {
       report: () => remote.report(),
-      follow: ({ assignment: { settings, copiesOffSite }, leaderMs, postgres }) => {
-        remote.guide({ ...guidanceOf(settings, postgres), leaderMs });
-        remote.obey(copiesOffSite === true ? (settings.archive.remote ?? null) : null);
+      follow: ({ assignment: { settings, copiesOffSite }, leaderMs, offSite, postgres }) => {
+        const spec = copiesOffSite === true ? (settings.archive.remote ?? null) : null;
+        const guidance = { ...guidanceOf(settings, postgres), leaderMs };
+        remote.follow({ spec, context: offSite, guidance, postgres });
       },
     },
     {

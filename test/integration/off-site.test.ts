@@ -96,8 +96,13 @@ describeInTurn(2, 'a copy off site', function () {
     const last = 'select last_archived_wal from pg_stat_archiver';
     await eventually(async () => expect(await source.sql(last)).to.equal(segment));
   };
-  const partsOfSegmentInUse = async (): Promise<number> =>
-    (await bucket.names()).filter((name) => /\/open\/.*\/\d{6}\b[^/]*$/.test(name)).length;
+  /** Waits until the server claims that the store can restore everything committed so far. */
+  const restorable = async (clusterUid: string): Promise<void> => {
+    const at = new Date().toISOString();
+    const lsn = await source.sql('select pg_current_wal_flush_lsn()');
+    orders.offSite = { clusterUid, primary: { timeline: 1, lsn, at } };
+    await orders.until('pg1', ({ remote }) => remote?.store?.restorableUntil === at);
+  };
   const backupsThere = async (): Promise<readonly string[]> => {
     const names = await bucket.names();
     const ids = names.flatMap((name) => /\/backups\/([^/]+)\/.*\.end\b/.exec(name)?.[1] ?? []);
@@ -170,6 +175,7 @@ describeInTurn(2, 'a copy off site', function () {
       (each) => isCopied(each) && each.remote?.backups === 1,
     );
     expect(report.remote?.problem).to.equal(null);
+    expect(report.remote?.store?.obstacle).to.equal(null);
     expect(await backupsThere()).to.deep.equal([FIRST]);
   });
 
@@ -214,11 +220,10 @@ describeInTurn(2, 'a copy off site', function () {
   });
 
   it('brings the data back when every node is lost, with the segment that was in use', async () => {
-    const parts = await partsOfSegmentInUse();
+    await restorable('first');
     await source.sql('insert into numbers values (5)');
-    await eventually(async () => {
-      expect(await partsOfSegmentInUse()).to.be.above(parts);
-    });
+    // A new uid makes the server compare the stored WAL with its own before it continues.
+    await restorable('recreated');
     await source.die();
     rmSync(source.home, { recursive: true });
     expect(await restored('all', { kind: 'latest' })).to.equal('{1,2,3,4,5}');

@@ -49,6 +49,7 @@ const MOVING: readonly string[] = [
   'last',
   'waiting',
   'window',
+  'remote',
   'writeDelayMs',
   'flushDelayMs',
   'replayDelayMs',

@@ -79,6 +79,8 @@ export interface StoredWal extends Database {
   /** Another one whenever there are other files. */
   readonly revision: string;
   readonly files: () => Iterable<{ readonly stored: StoredFile; readonly path: string }>;
+  readonly locate: ArchiveStore['locate'];
+  readonly histories: () => KnownHistories['all'];
 }
 
 interface Parts {
@@ -246,7 +248,13 @@ export class Archive implements WalBeside {
     if (parts === null) return null;
     await parts.store.open();
     const { revision } = parts.store;
-    return { ...parts.database, revision, files: () => parts.store.paths() };
+    return {
+      ...parts.database,
+      revision,
+      files: () => parts.store.paths(),
+      locate: (file) => parts.store.locate(file),
+      histories: () => this.#histories.all,
+    };
   }
 
   get isPaused(): boolean {

@@ -13,12 +13,6 @@ import { type OpenedFile } from '../backup/copies';
 
 type Open = (path: string) => Promise<OpenedFile | null>;
 
-/** The same for the same content. */
-export function runOf({ directories, files }: StoredList): string {
-  const sorted = sortedList({ directories, files });
-  return createHash('sha256').update(JSON.stringify(sorted)).digest('hex').slice(0, 16);
-}
-
 /** Breaks off when a file is not what it was when the backup was taken. */
 export async function* packed(list: StoredList, open: Open): AsyncGenerator<Buffer> {
   const tar = pack();
@@ -107,5 +101,5 @@ const changed = ({ path }: ListedFile): OperatingError =>
   new OperatingError(
     'refused',
     'BackupDamaged',
-    `${path} is not what was written when the backup was taken: it is not copied off site. Take another backup`,
+    `${path} is missing or does not match its checksum. Check the archive volume and take another backup`,
   );

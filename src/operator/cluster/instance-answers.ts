@@ -8,6 +8,7 @@ import { assignedContract } from '../../core/failover/contract';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type Clock } from '../../core/ports';
 import { type Assignment, type HeartbeatAnswer, type Report } from '../../core/protocol';
+import { uploadContext } from '../../core/remote/copier';
 import { type View } from '../../core/situation';
 import { type Candidate, type ClusterMemory } from './memory';
 import { troubleWith } from './usable-report';
@@ -75,7 +76,9 @@ export class InstanceAnswers {
     const archivePauseMs = archivePauseLeftMs(state.archivePauses, server, situation.now);
     const now = clock.now().toISOString();
     const atMs = clock.monotonicMs();
-    return { assignment, leaseMs, positions: positionsIn(view), archivePauseMs, now, atMs };
+    const offSite = assignment.copiesOffSite === true ? { offSite: uploadContext(view) } : {};
+    const positions = positionsIn(view);
+    return { assignment, leaseMs, positions, archivePauseMs, now, atMs, ...offSite };
   }
 
   /** `repeated`: played again, or overtaken, and not kept; `news`: more than positions differ. */

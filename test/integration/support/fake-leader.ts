@@ -13,6 +13,7 @@ import {
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import {
   type Assignment,
+  type HeartbeatAnswer,
   type InstanceSettings,
   type Report,
   type Task,
@@ -28,6 +29,7 @@ export class FakeLeader {
   readonly history: TimedReport[] = [];
   /** Told to every server with its next answer. */
   archivePauseMs: number | null = null;
+  offSite: HeartbeatAnswer['offSite'];
   readonly #settings: InstanceSettings;
   readonly #cluster: string;
   readonly #server = createServer((request, response) => void this.#answer(request, response));
@@ -176,10 +178,11 @@ export class FakeLeader {
     this.history.push({ report, atMs: performance.now() });
     this.#notify();
     const assignment = this.#assignments.get(report.server);
+    const offSite = this.offSite === undefined ? '' : `,"offSite":${JSON.stringify(this.offSite)}`;
     // No lease: the contracts that are assigned here need none.
     return assignment === undefined
       ? null
-      : `{"assignment":${assignment},"leaseMs":null,"positions":{},"archivePauseMs":${this.archivePauseMs}}`;
+      : `{"assignment":${assignment},"leaseMs":null,"positions":{},"archivePauseMs":${this.archivePauseMs}${offSite}}`;
   }
 
   async #watch(body: string): Promise<string> {

@@ -1,0 +1,102 @@
+/** Uploads backups, newest first. The failure of one backup does not affect the others. */
+import { type Log } from '../../adapters/log';
+import { isOfDataDirectory } from '../../core/backup/backup';
+import { messageOf, OperatingError } from '../../core/errors';
+import { ABOUT, BACKUPS } from '../../core/remote/items';
+import { type Backups } from '../backup/backups';
+import { DESCRIPTION } from '../backup/catalogue';
+import { hasCode } from './failures';
+import { ItemWriter } from './item-writer';
+import { type Location } from './location';
+import { type TransferRun } from './pacing';
+import { packed } from './packed-backup';
+
+export interface BackupUploadOptions {
+  readonly location: Location;
+  readonly backups: Pick<Backups, 'files' | 'openFile'>;
+  readonly localIds: () => readonly string[];
+  readonly log: Log;
+}
+
+export class BackupUpload {
+  readonly #options: BackupUploadOptions;
+  readonly #writer: ItemWriter;
+  /** By backup id, the most recent failure last. */
+  readonly #failures = new Map<string, OperatingError>();
+
+  constructor(options: BackupUploadOptions) {
+    this.#options = options;
+    this.#writer = new ItemWriter(options.location);
+  }
+
+  /** Newest first. */
+  get missing(): readonly string[] {
+    const { location, localIds } = this.#options;
+    const stored = new Set(location.backups.map(({ id }) => id));
+    return localIds()
+      .filter((id) => !stored.has(id))
+      .toSorted()
+      .reverse();
+  }
+
+  get warnings(): readonly string[] {
+    const id = this.missing.find((each) => this.#isSuperseded(each));
+    return id === undefined ? [] : [`backup ${id} is damaged and was not uploaded`];
+  }
+
+  async run(work: TransferRun): Promise<void> {
+    const failed = [...this.#failures.keys()];
+    // Backups that failed go last, in case they hang. Damage is permanent, so it is not retried.
+    const due = this.missing
+      .filter((id) => !this.#isDamaged(id))
+      .toSorted((a, b) => failed.indexOf(a) - failed.indexOf(b));
+    for (const id of due) {
+      work.signal.throwIfAborted();
+      await this.#upload(id, work).catch((error: unknown) => this.#recordFailure(id, error));
+    }
+    const { missing } = this;
+    for (const id of this.#failures.keys()) if (!missing.includes(id)) this.#failures.delete(id);
+    for (const [id, failure] of this.#failures) if (!this.#isSuperseded(id)) throw failure;
+  }
+
+  async #upload(id: string, work: TransferRun): Promise<void> {
+    const { location, backups, log } = this.#options;
+    const open = async (path: string): ReturnType<Backups['openFile']> =>
+      await backups.openFile(id, path);
+    if (location.index.readable(ABOUT + id) === undefined) {
+      const description = await open(DESCRIPTION);
+      if (description === null) {
+        throw new OperatingError('refused', 'BackupDamaged', `${DESCRIPTION} is missing`);
+      }
+      await this.#writer.write(ABOUT + id, description.stream, work);
+    }
+    await location.describe(id, work);
+    if (location.index.readable(BACKUPS + id) !== undefined) return;
+    await this.#writer.write(BACKUPS + id, packed(await backups.files(id), open), work);
+    log.info('Uploaded a backup to the off-site store', { id });
+  }
+
+  #recordFailure(id: string, error: unknown): void {
+    const code = error instanceof OperatingError ? error.code : 'RemoteFailed';
+    const message = `could not upload backup ${id}: ${messageOf(error)}`;
+    this.#failures.delete(id);
+    this.#failures.set(id, new OperatingError('transient', code, message, error));
+    if (this.#isDamaged(id)) {
+      this.#options.log.warn('Skipping a damaged backup', { error: message });
+    }
+  }
+
+  #isDamaged(id: string): boolean {
+    return hasCode(this.#failures.get(id), 'BackupDamaged');
+  }
+
+  /** A damaged backup is only a warning once the store has a newer full backup. */
+  #isSuperseded(id: string): boolean {
+    return (
+      this.#isDamaged(id) &&
+      this.#options.location.backups.some(
+        (each) => each.id > id && each.parent === null && isOfDataDirectory(each.method),
+      )
+    );
+  }
+}

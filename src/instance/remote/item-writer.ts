@@ -1,0 +1,85 @@
+/** Uploads items in concurrent parts and resumes interrupted uploads. */
+import { inParts } from '../../adapters/remote/in-parts';
+import { OperatingError } from '../../core/errors';
+import { BACKUPS } from '../../core/remote/items';
+import { type Part } from '../../core/remote/parts';
+import { hasPart, isComplete } from '../../core/remote/store-index';
+import { hasCode, isUnreadable } from './failures';
+import { type Location } from './location';
+import { type TransferRun } from './pacing';
+
+/** Each part in flight holds about 8 MB: its content and the encrypted copy. */
+export const CONCURRENT_PARTS = 4;
+
+interface Upload {
+  readonly run: string;
+  /** Parts that this process has written or compared with its own source. */
+  readonly verified: Set<number>;
+}
+
+/** Each worker has its own writer, so that a run never combines different sources. */
+export class ItemWriter {
+  readonly #location: Location;
+  readonly #interrupted = new Map<string, Upload>();
+  /** Runs that may contain damaged parts and must never be completed. */
+  readonly #rejected = new Set<string>();
+
+  constructor(location: Location) {
+    this.#location = location;
+  }
+
+  async write(item: string, chunks: AsyncIterable<Buffer>, work: TransferRun): Promise<void> {
+    const upload = this.#interrupted.get(item) ?? { run: this.#runFor(item), verified: new Set() };
+    this.#interrupted.set(item, upload);
+    const inFlight = new Set<Promise<void>>();
+    const errors: unknown[] = [];
+    try {
+      let index = 0;
+      for await (const { bytes, isLast } of inParts(chunks)) {
+        const part = { item, run: upload.run, index: index++, isLast };
+        // A backup must not become complete before all of its existing parts have been compared.
+        if (isLast && item.startsWith(BACKUPS)) await Promise.all(inFlight);
+        if (errors.length > 0) break;
+        const sending: Promise<void> = this.#send(part, bytes, upload, work)
+          .catch((error: unknown) => void errors.push(error))
+          .finally(() => inFlight.delete(sending));
+        inFlight.add(sending);
+        if (inFlight.size >= CONCURRENT_PARTS) await Promise.race(inFlight);
+      }
+    } catch (error) {
+      errors.unshift(error);
+    }
+    await Promise.all(inFlight);
+    const isDamaged = errors.some((each) => hasCode(each, 'BackupDamaged') || isUnreadable(each));
+    if (isDamaged) this.#rejected.add(upload.run);
+    if (isDamaged || errors.length === 0) this.#interrupted.delete(item);
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /** Only backups are identical on every server, so only their runs are taken over. */
+  #runFor(item: string): string {
+    const { index, remote } = this.#location;
+    const [longest] = (item.startsWith(BACKUPS) ? index.runs(item) : [])
+      .filter((run) => !isComplete(run) && !this.#rejected.has(run.id))
+      .filter((run) => remote.keyOfRun(run.id) === 'current')
+      .toSorted((a, b) => b.parts - a.parts);
+    return longest?.id ?? remote.newRun();
+  }
+
+  async #send(part: Part, bytes: Buffer, { verified }: Upload, work: TransferRun): Promise<void> {
+    work.signal.throwIfAborted();
+    const { index, remote, base } = this.#location;
+    const run = index.find(part.item, part.run);
+    if (run === undefined || !hasPart(run, part.index)) {
+      await this.#location.put(part, bytes, work);
+    } else if (!verified.has(part.index)) {
+      // A checksum error is detected only at the end of a file, after its parts were uploaded.
+      if (!bytes.equals(await remote.getPart(base, part, work.signal))) {
+        const message = `could not resume the upload of ${part.item}: part ${part.index} in the store differs from the source. The upload will restart`;
+        throw new OperatingError('transient', 'RemoteDamaged', message);
+      }
+    }
+    verified.add(part.index);
+    work.progress();
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * Determines the key of runs whose id does not name a key in the secret. These were written by
+ * 0.2.0, or with a key that has since been removed.
+ */
+import { OPEN, OWNER } from '../../core/remote/items';
+import { type Part } from '../../core/remote/parts';
+import {
+  isComplete,
+  partOf,
+  type KeyState,
+  type Run,
+  type StoreIndex,
+} from '../../core/remote/store-index';
+import { type WorkerRun } from '../workers/worker';
+import { forEachPaced } from './pacing';
+
+type Probe = (part: Part) => Promise<KeyState>;
+
+/** Sixteen WAL folders of one timeline, or 64 GB of WAL, share this many characters of a name. */
+const GROUP_NAME_LENGTH = 15;
+
+export async function probeKeys(index: StoreIndex, probe: Probe, work: WorkerRun): Promise<void> {
+  const groups = new Map<string, Run[]>();
+  await forEachPaced(index.entries(), work, (entry) => {
+    if (entry.startsWith(OPEN) || entry.startsWith(OWNER)) return;
+    for (const run of index.runs(entry)) {
+      if (run.key !== null || !isComplete(run)) continue;
+      const isSampled = /^[0-9A-F]{24}$/.test(entry);
+      const name = isSampled ? entry.slice(0, GROUP_NAME_LENGTH) : `${entry}/${run.id}`;
+      const group = groups.get(name) ?? [];
+      group.push(run);
+      groups.set(name, group);
+    }
+  });
+  for (const group of groups.values()) {
+    await bisect(
+      group.toSorted((a, b) => (a.item < b.item ? -1 : 1)),
+      probe,
+    );
+  }
+}
+
+/**
+ * Downloading every segment would be too expensive. Segments are uploaded in order, so those
+ * between two segments with the same key are assumed to use that key.
+ */
+async function bisect(runs: readonly Run[], probe: Probe): Promise<void> {
+  const [first, last] = [runs[0], runs.at(-1)];
+  if (first === undefined || last === undefined) return;
+  first.key ??= await keyOf(first, probe);
+  last.key ??= await keyOf(last, probe);
+  if (first.key === last.key) {
+    for (const run of runs) run.key = first.key;
+  } else if (runs.length > 2) {
+    const middle = runs.length >> 1;
+    await bisect(runs.slice(0, middle + 1), probe);
+    await bisect(runs.slice(middle), probe);
+  }
+}
+
+/** Version 0.2.0 resumed a run after a key change, so its two ends can use different keys. */
+async function keyOf(run: Run, probe: Probe): Promise<KeyState> {
+  const first = await probe(partOf(run, 0));
+  if (run.parts === 1 || first === 'unreadable') return first;
+  const last = await probe(partOf(run, run.parts - 1));
+  return last === 'current' ? first : last;
+}

@@ -1,0 +1,181 @@
+/** One database's location in the store, with an index that follows every listing, write and deletion. */
+import { text } from 'node:stream/consumers';
+import { type Remote } from '../../adapters/remote/remote';
+import { type CataloguedBackup } from '../../core/backup/backup';
+import { parseBackup } from '../../core/backup/backup-json';
+import { ABOUT, BACKUPS, entryOf } from '../../core/remote/items';
+import { type Part } from '../../core/remote/parts';
+import {
+  partOf,
+  partsOf,
+  StoreIndex,
+  type KeyState,
+  type Run,
+} from '../../core/remote/store-index';
+import { type WorkerRun } from '../workers/worker';
+import { isUnreadable } from './failures';
+import { probeKeys } from './key-probe';
+import { forEachPaced, type TransferRun } from './pacing';
+
+export interface LocationOptions {
+  readonly remote: Remote;
+  /** `<cluster>/<system identifier>` */
+  readonly base: string;
+  readonly segmentBytes: number;
+  /** Awaited before each write. */
+  readonly throttle: (work: WorkerRun) => Promise<void>;
+}
+
+export interface Listing {
+  /** On the monotonic clock. */
+  readonly startedAtMs: number;
+  readonly durationMs: number;
+  readonly objects: number;
+}
+
+export class Location {
+  readonly remote: Remote;
+  readonly base: string;
+  readonly segmentBytes: number;
+  readonly #throttle: LocationOptions['throttle'];
+  readonly #descriptions = new Map<string, CataloguedBackup>();
+  #index: StoreIndex;
+  #listing: Listing | null = null;
+  /** Changes made during a listing, which may or may not include them. */
+  #journal: ((index: StoreIndex) => void)[] | null = null;
+
+  constructor({ remote, base, segmentBytes, throttle }: LocationOptions) {
+    this.remote = remote;
+    this.base = base;
+    this.segmentBytes = segmentBytes;
+    this.#throttle = throttle;
+    this.#index = new StoreIndex(segmentBytes);
+  }
+
+  /** Replaced by every listing. */
+  get index(): StoreIndex {
+    return this.#index;
+  }
+
+  get listing(): Listing | null {
+    return this.#listing;
+  }
+
+  /** The backups whose data and description are complete and readable. */
+  get backups(): readonly CataloguedBackup[] {
+    return [...this.#descriptions.values()].filter(({ id }) =>
+      [BACKUPS, ABOUT].every((folder) => this.#index.readable(folder + id) !== undefined),
+    );
+  }
+
+  async list(work: WorkerRun): Promise<void> {
+    const startedAtMs = performance.now();
+    const index = new StoreIndex(this.segmentBytes);
+    let objects = 0;
+    this.#journal = [];
+    try {
+      for await (const parts of this.remote.parts(this.base, '', work.signal)) {
+        work.progress();
+        objects += parts.length;
+        await forEachPaced(parts, work, (part) => {
+          const known = this.#index.find(part.item, part.run);
+          index.add(part, known?.key ?? this.remote.keyOfRun(part.run));
+        });
+      }
+      await probeKeys(index, async (part) => await this.#probe(part, work), work);
+      await forEachPaced(index.entries(), work, (entry) => index.summarize(entry));
+      for (const id of index.idsIn(ABOUT)) await this.describe(id, work, index);
+      for (const change of this.#journal) change(index);
+    } finally {
+      this.#journal = null;
+    }
+    for (const id of this.#descriptions.keys()) {
+      if (!index.metadata.has(ABOUT + id)) this.#descriptions.delete(id);
+    }
+    this.#index = index;
+    this.#listing = { startedAtMs, durationMs: performance.now() - startedAtMs, objects };
+  }
+
+  /** Reads a backup's description from the store, unless it is already known. */
+  async describe(id: string, work: WorkerRun, index = this.#index): Promise<void> {
+    const run = index.readable(ABOUT + id);
+    if (run === undefined || this.#descriptions.has(id)) return;
+    try {
+      const backup = parseBackup(await text(this.read(run, work)));
+      // Retention reports a description that cannot be parsed.
+      if (typeof backup !== 'string') this.#descriptions.set(id, { ...backup, verification: null });
+      index.summarize(ABOUT + id);
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+    }
+  }
+
+  /** Yields the consecutive parts of a run. A run that fails to decrypt is marked unreadable. */
+  async *read(run: Run, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
+    // Fixed in advance: a concurrent deletion must cause an error, not a truncated result.
+    const { parts } = run;
+    try {
+      for (let index = 0; index < parts; index += 1) {
+        yield await this.remote.getPart(this.base, partOf(run, index), signal);
+        progress();
+      }
+    } catch (error) {
+      if (isUnreadable(error)) {
+        this.#change(run.item, (index) => {
+          (index.find(run.item, run.id) ?? run).key = 'unreadable';
+        });
+      }
+      throw error;
+    }
+  }
+
+  async put(part: Part, bytes: Buffer, work: TransferRun): Promise<void> {
+    await this.#throttle(work);
+    work.signal.throwIfAborted();
+    await this.remote.putPart(this.base, part, bytes, work.signal);
+    this.#change(part.item, (index) => index.add(part, 'current'));
+    work.progress();
+    work.stored?.();
+  }
+
+  /** Deletes from the end, so that an interrupted deletion leaves nothing that looks complete. */
+  async remove(run: Run, work: TransferRun): Promise<void> {
+    for (const part of partsOf(run).toReversed()) {
+      work.signal.throwIfAborted();
+      await this.remote.removePart(this.base, part, work.signal);
+      this.#change(part.item, (index) => index.remove(part));
+      work.progress();
+      work.stored?.();
+    }
+  }
+
+  /** Checks that the store still has every known part of a run, and updates the index if not. */
+  async confirm(run: Run, { signal, progress }: WorkerRun): Promise<boolean> {
+    const missing = new Map(partsOf(run).map((part) => [part.index, part]));
+    for await (const parts of this.remote.parts(this.base, `${run.item}/${run.id}/`, signal)) {
+      for (const { index } of parts) missing.delete(index);
+      progress();
+    }
+    for (const part of missing.values()) this.#change(part.item, (index) => index.remove(part));
+    return missing.size === 0;
+  }
+
+  #change(item: string, apply: (index: StoreIndex) => void): void {
+    const change = (index: StoreIndex): void => {
+      apply(index);
+      index.summarize(entryOf(item));
+    };
+    change(this.#index);
+    this.#journal?.push(change);
+  }
+
+  async #probe(part: Part, { signal, progress }: WorkerRun): Promise<KeyState> {
+    progress();
+    try {
+      return await this.remote.keyOfPart(this.base, part, signal);
+    } catch (error) {
+      if (isUnreadable(error)) return 'unreadable';
+      throw error;
+    }
+  }
+}

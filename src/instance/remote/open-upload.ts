@@ -1,0 +1,168 @@
+/**
+ * Uploads the open WAL segment while it grows:
+ *
+ *     <cluster>/<system identifier>/open/<segment>/<run>/000000, 000001, …
+ *
+ * Each part holds the bytes added since the previous part, compressed with gzip. A run has no
+ * final part: its consecutive parts form the beginning of the segment.
+ */
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { buffer } from 'node:stream/consumers';
+import { promisify } from 'node:util';
+import { gunzip, gzip } from 'node:zlib';
+import { ifMissing } from '../../adapters/files/missing';
+import { nameOfSegment, parseSegment, parseWalFile } from '../../core/archive/wal-files';
+import { OperatingError } from '../../core/errors';
+import { OPEN } from '../../core/remote/items';
+import { type Part } from '../../core/remote/parts';
+import { type Run } from '../../core/remote/store-index';
+import { historyFile } from '../../core/replication/timelines';
+import { type Archive, type StoredWal } from '../archive/archive';
+import { type WorkerRun } from '../workers/worker';
+import { hasCode, isUnreadable } from './failures';
+import { type Location } from './location';
+
+type OpenSegment = NonNullable<Archive['segmentInUse']>;
+
+/** After this many parts the segment is uploaded as one part again, to keep restores fast. */
+const PARTS_MAX = 50;
+
+const compress = promisify(gzip);
+const expand = promisify(gunzip);
+
+export class OpenUpload {
+  readonly #location: Location;
+  /** For each run id, the offset in the segment at which each part ends. */
+  readonly #ends = new Map<string, { item: string; offsets: number[] }>();
+  /** The local copy gets a new inode when it is rewritten after a restart of PostgreSQL. */
+  #current: { item: string; id: string; inode: number } | null = null;
+  /** A failed PUT may still have created the object, so it is retried with the same content. */
+  #unconfirmed: { part: Part; content: Buffer; sinceMs: number } | null = null;
+
+  constructor(location: Location) {
+    this.#location = location;
+  }
+
+  /** The run to which this server appends. */
+  get own(): Run | undefined {
+    const current = this.#current;
+    return current === null ? undefined : this.#location.index.find(current.item, current.id);
+  }
+
+  get waitingSinceMs(): number | null {
+    return this.#unconfirmed?.sinceMs ?? null;
+  }
+
+  /** Zero if the length is unknown. */
+  bytesOf({ id, parts, key }: Run): number {
+    return key === 'unreadable' ? 0 : (this.#ends.get(id)?.offsets[parts - 1] ?? 0);
+  }
+
+  /** Returns whether new WAL was uploaded. */
+  async run(segment: OpenSegment | null, archive: StoredWal, work: WorkerRun): Promise<boolean> {
+    await this.#flush(work);
+    if (segment === null || !this.#isNext(segment.name, archive)) return false;
+    // The local copy is deleted once the complete segment has been archived.
+    const hasGrown = await this.#prepare(segment).catch(ifMissing(false));
+    await this.#flush(work);
+    return hasGrown;
+  }
+
+  /** Downloads a run and records its length. Returns null if it is unreadable or has been deleted. */
+  async download(run: Run, work: WorkerRun): Promise<Buffer | null> {
+    const pieces: Buffer[] = [];
+    try {
+      for await (const part of this.#location.read(run, work)) pieces.push(await expand(part));
+    } catch (error) {
+      if (isUnreadable(error) || hasCode(error, 'RemoteGone')) return null;
+      throw error;
+    }
+    if (run.id !== this.#current?.id) {
+      let offset = 0;
+      const offsets = pieces.map(({ length }) => (offset += length));
+      this.#ends.set(run.id, { item: run.item, offsets });
+      this.#location.index.summarize(run.item);
+    }
+    return Buffer.concat(pieces);
+  }
+
+  /** Determines how much of the newest open segment previous uploaders have stored. */
+  async measure(work: WorkerRun): Promise<void> {
+    const { index } = this.#location;
+    for (const [id, { item }] of this.#ends) {
+      const isNeeded = index.open.has(item) && index.find(item, id) !== undefined;
+      if (!isNeeded && id !== this.#current?.id) this.#ends.delete(id);
+    }
+    for (const run of this.#newestRuns()) {
+      if (run.key !== 'unreadable' && this.bytesOf(run) === 0) await this.download(run, work);
+    }
+  }
+
+  /** Whether the newest WAL in the store may be available only under an old key. */
+  get needsOldKey(): boolean {
+    const runs = this.#newestRuns();
+    const current = runs.filter(({ key }) => key === 'current');
+    const bytes = Math.max(0, ...current.map((run) => this.bytesOf(run)));
+    return runs
+      .filter(({ key, parts }) => parts > 0 && (key === 'old' || key === null))
+      .some((run) => this.bytesOf(run) === 0 || this.bytesOf(run) > bytes);
+  }
+
+  #newestRuns(): readonly Run[] {
+    const { index } = this.#location;
+    return index.runs([...index.open].toSorted().at(-1) ?? '');
+  }
+
+  /** Uploading ahead of the previous segment or the history file would leave a gap in the store. */
+  #isNext(name: string, { segmentBytes, locate, histories }: StoredWal): boolean {
+    const { index } = this.#location;
+    const segment = parseSegment(name, segmentBytes);
+    if (segment === null || index.readable(name) !== undefined) return false;
+    const previous = [segment, ...(histories()[segment.timeline] ?? []).slice(-1)].map(
+      ({ timeline }) => nameOfSegment({ timeline, number: segment.number - 1 }, segmentBytes),
+    );
+    return [...previous, historyFile(segment.timeline)].every((each) => {
+      const file = parseWalFile(each);
+      return file === null || locate(file) === null || index.readable(each) !== undefined;
+    });
+  }
+
+  async #prepare({ name, path, bytes }: OpenSegment): Promise<boolean> {
+    const item = OPEN + name;
+    const { ino: inode } = await stat(path);
+    const { id, offsets } = this.#appendable(item, inode) ?? {
+      id: this.#location.remote.newRun(),
+      offsets: [] as number[],
+    };
+    const start = offsets.at(-1) ?? 0;
+    if (bytes <= start) return false;
+    const added = await buffer(createReadStream(path, { start, end: bytes - 1 }));
+    if (added.length !== bytes - start) {
+      const message = `could not read ${path} for upload: the file is truncated. Check the archive volume`;
+      throw new OperatingError('transient', 'WalFileUnreadable', message);
+    }
+    const part = { item, run: id, index: offsets.length, isLast: false };
+    this.#unconfirmed = { part, content: await compress(added), sinceMs: Date.now() };
+    this.#current = { item, id, inode };
+    offsets.push(bytes);
+    this.#ends.set(id, { item, offsets });
+    return true;
+  }
+
+  #appendable(item: string, inode: number): { id: string; offsets: number[] } | null {
+    const { own } = this;
+    if (own?.item !== item || this.#current?.inode !== inode) return null;
+    const offsets = this.#ends.get(own.id)?.offsets;
+    if (offsets?.length !== own.parts) return null;
+    // If earlier runs cannot be deleted, further ones only add to what a restore must download.
+    const shouldCompact = own.parts >= PARTS_MAX && this.#location.index.runs(item).length <= 2;
+    return shouldCompact ? null : { id: own.id, offsets };
+  }
+
+  async #flush(work: WorkerRun): Promise<void> {
+    if (this.#unconfirmed === null) return;
+    await this.#location.put(this.#unconfirmed.part, this.#unconfirmed.content, work);
+    this.#unconfirmed = null;
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Keeps two histories out of one location. Clusters restored from the same source under the same
+ * name share the system identifier, the timeline numbers and possibly identical history files.
+ * A cluster therefore writes only after it has found its own marker, or has established that the
+ * newest WAL in the store is part of its own history.
+ */
+import { createHash } from 'node:crypto';
+import { type WalEnd } from '../../core/archive/behind';
+import { intersect } from '../../core/archive/inventory';
+import { nameHash } from '../../core/archive/stored-files';
+import {
+  nameOfSegment,
+  parseSegment,
+  parseWalFile,
+  segmentAt,
+  segmentBefore,
+  segmentStart,
+  type Segment,
+} from '../../core/archive/wal-files';
+import { segmentsOnWay } from '../../core/archive/way';
+import { OperatingError } from '../../core/errors';
+import { lagBytes } from '../../core/postgres/lsn';
+import { OPEN, OWNER } from '../../core/remote/items';
+import { lineageOf, type Lineage } from '../../core/replication/timelines';
+import { type StoredWal } from '../archive/archive';
+import { type WorkerRun } from '../workers/worker';
+import { type Location } from './location';
+import { type OpenUpload } from './open-upload';
+
+export interface HistoryCheck {
+  readonly location: Location;
+  readonly open: Pick<OpenUpload, 'download'>;
+  readonly archive: StoredWal;
+  /** The end of the cluster's WAL. */
+  readonly end: WalEnd;
+  /** The cluster's own version of a complete or open segment; null if it has none. */
+  readonly readSegment: (name: string) => Promise<Buffer | null>;
+  readonly work: WorkerRun;
+}
+
+/** `unknown`: the WAL has expired locally, or its copy in the store cannot be decrypted. */
+type Comparison = 'same' | 'different' | 'unknown';
+
+/** Throws unless this cluster may continue the contents of the location. */
+export async function requireSameHistory(check: HistoryCheck): Promise<void> {
+  const { location, archive, end } = check;
+  const { index, segmentBytes } = location;
+  // Every restore starts a new timeline, so a system identifier has only one timeline 1.
+  const isOriginal = end.timeline === 1;
+  requireSameTimelines(check);
+  if (index.inventory.length + index.open.size + index.unreadable.size === 0) return;
+  const lineage = lineageOf(end.timeline, archive.histories());
+  if (lineage === null) throw notArchived(`the history of timeline ${end.timeline}`);
+  const newest = newestSegment(location, lineage);
+  const comparison = newest === undefined ? 'unknown' : await compare(newest, lineage, check);
+  if (comparison === 'different' && newest !== undefined) {
+    throw conflict(location, `segment ${nameOfSegment(newest, segmentBytes)} differs`);
+  }
+  // Version 0.2.0 wrote no marker. Its copies are continued unless there is evidence of a conflict.
+  if (comparison === 'unknown' && !isOriginal && index.idsIn(OWNER).length > 0) {
+    throw conflict(location, 'its newest WAL could not be matched with the WAL of this cluster');
+  }
+}
+
+function requireSameTimelines({ location, archive, end }: HistoryCheck): void {
+  for (const entry of location.index.metadata) {
+    const file = parseWalFile(entry);
+    if (file === null) continue;
+    const own = archive.locate(file)?.stored.hash;
+    const isForeign =
+      own === undefined
+        ? file.timeline > end.timeline
+        : [...location.index.hashes(entry)].some((hash) => hash !== own);
+    if (isForeign) throw conflict(location, `${entry} does not match`);
+  }
+}
+
+/** The newest complete or open segment in the store that recovery along the lineage could use. */
+function newestSegment({ index, segmentBytes }: Location, lineage: Lineage): Segment | undefined {
+  const complete = intersect(segmentsOnWay(lineage, segmentBytes), index.inventory).map(
+    ({ timeline, to }) => ({ timeline, number: to }),
+  );
+  const open = [...index.open]
+    .flatMap((entry) => parseSegment(entry.slice(OPEN.length), segmentBytes) ?? [])
+    .filter(
+      ({ timeline, number }) =>
+        timeline === lineage.timeline ||
+        lineage.history.some(
+          (left) =>
+            left.timeline === timeline && number <= segmentBefore(left.endLsn, segmentBytes),
+        ),
+    );
+  return [...complete, ...open]
+    .toSorted((a, b) => a.timeline - b.timeline || a.number - b.number)
+    .at(-1);
+}
+
+async function compare(
+  segment: Segment,
+  lineage: Lineage,
+  check: HistoryCheck,
+): Promise<Comparison> {
+  const { location, end, readSegment } = check;
+  const { index, segmentBytes } = location;
+  const { number } = segment;
+  if (number > segmentAt(end.lsn, segmentBytes)) return 'different';
+  const name = nameOfSegment(segment, segmentBytes);
+  // After a timeline switch within this segment, the new timeline's file has the common beginning.
+  const { timeline } =
+    segmentsOnWay(lineage, segmentBytes).find(({ to }) => number <= to) ?? segment;
+  const own = await readSegment(nameOfSegment({ timeline, number }, segmentBytes));
+  if (own === null) {
+    if (number < segmentBefore(end.lsn, segmentBytes)) return 'unknown';
+    throw notArchived(`segment ${name}`);
+  }
+  if (index.readable(name) !== undefined) {
+    const hash = nameHash(createHash('sha256').update(own).digest('hex'));
+    return index.hashes(name).has(hash) ? 'same' : 'different';
+  }
+  const left = lineage.history.find((each) => each.timeline === segment.timeline);
+  const commonBytes =
+    left === undefined ? segmentBytes : lagBytes(left.endLsn, segmentStart(number, segmentBytes));
+  const writtenBytes = lagBytes(end.lsn, segmentStart(number, segmentBytes));
+  return await compareOpen(name, { own, commonBytes, writtenBytes }, check);
+}
+
+interface OwnSegment {
+  readonly own: Buffer;
+  /** Stored WAL beyond this offset was abandoned by a timeline switch. */
+  readonly commonBytes: number;
+  /** The cluster has not written beyond this offset. */
+  readonly writtenBytes: number;
+}
+
+async function compareOpen(
+  name: string,
+  { own, commonBytes, writtenBytes }: OwnSegment,
+  { location, open, work }: HistoryCheck,
+): Promise<Comparison> {
+  let result: Comparison = 'unknown';
+  for (const run of location.index.runs(OPEN + name)) {
+    const stored = (await open.download(run, work))?.subarray(0, commonBytes);
+    if (stored === undefined || stored.length === 0) continue;
+    const length = Math.min(stored.length, own.length);
+    if (stored.length > writtenBytes || stored.compare(own, 0, length, 0, length) !== 0) {
+      return 'different';
+    }
+    if (own.length < stored.length) throw notArchived(`the end of segment ${name}`);
+    result = 'same';
+  }
+  return result;
+}
+
+const conflict = ({ base }: Location, detail: string): OperatingError =>
+  new OperatingError(
+    'refused',
+    'HistoryConflict',
+    `could not upload to ${base}: the location holds a different history, probably of an earlier cluster with the same name (${detail}). ` +
+      'Set a different prefix or volume in archive.remote, or move that folder out of the store',
+  );
+
+const notArchived = (what: string): OperatingError =>
+  new OperatingError(
+    'transient',
+    'NotVerified',
+    `could not compare the off-site store with this cluster: ${what} is not in the local archive yet`,
+  );

@@ -1,0 +1,87 @@
+/** Keeps long off-site tasks from blocking the event loop or hiding their progress. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type WorkerRun } from '../workers/worker';
+
+const BATCH = 500;
+
+/** Yields after each batch of steps, because the same event loop renews the primary's lease. */
+export async function pace(steps: number, { signal, progress }: WorkerRun): Promise<void> {
+  if (steps % BATCH !== 0) return;
+  progress();
+  await nextTurn(undefined, { signal });
+}
+
+export async function forEachPaced<T>(
+  values: Iterable<T>,
+  work: WorkerRun,
+  visit: (value: T) => void,
+): Promise<void> {
+  let steps = 0;
+  for (const value of values) {
+    visit(value);
+    if (++steps % BATCH === 0) await pace(steps, work);
+  }
+}
+
+export interface TransferRun extends WorkerRun {
+  /** Called when the store has accepted a write. */
+  readonly stored?: () => void;
+}
+
+const SLICE_MS = 10_000;
+
+/**
+ * Spreads a transfer that may take hours over several worker runs. A run succeeds once the store
+ * accepts data, while the transfer continues. Otherwise a single earlier failure would be reported
+ * until the whole transfer ends.
+ */
+export class LongTransfer {
+  readonly #task: (run: TransferRun) => Promise<void>;
+  readonly #sliceMs: number;
+  #abort = new AbortController();
+  #state: 'idle' | 'running' | { readonly error: unknown } = 'idle';
+  #slice: { progress: () => void; end: () => void; endsAtMs: number } | null = null;
+
+  constructor(task: (run: TransferRun) => Promise<void>, sliceMs = SLICE_MS) {
+    this.#task = task;
+    this.#sliceMs = sliceMs;
+  }
+
+  async run({ signal, progress }: WorkerRun): Promise<void> {
+    if (this.#state === 'idle') void this.#start();
+    if (this.#state === 'running') {
+      const cancel = (): void => this.cancel();
+      signal.addEventListener('abort', cancel);
+      await new Promise<void>((end) => {
+        this.#slice = { progress, end, endsAtMs: performance.now() + this.#sliceMs };
+      });
+      signal.removeEventListener('abort', cancel);
+    }
+    const state = this.#state;
+    if (typeof state === 'string') return;
+    this.#state = 'idle';
+    throw state.error;
+  }
+
+  cancel(): void {
+    this.#abort.abort();
+  }
+
+  async #start(): Promise<void> {
+    this.#state = 'running';
+    this.#abort = new AbortController();
+    try {
+      await this.#task({
+        signal: this.#abort.signal,
+        progress: () => this.#slice?.progress(),
+        stored: () => {
+          if (this.#slice !== null && performance.now() >= this.#slice.endsAtMs) this.#slice.end();
+        },
+      });
+      this.#state = 'idle';
+    } catch (error) {
+      this.#state = { error };
+    }
+    this.#slice?.end();
+  }
+}

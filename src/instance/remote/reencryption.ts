@@ -1,0 +1,29 @@
+/**
+ * Copies items that need an old key into new runs under the current key. Nothing is overwritten,
+ * and the old run is deleted only after the new one is complete, so a crash loses nothing.
+ */
+import { hasCode, isUnreadable } from './failures';
+import { type ItemWriter } from './item-writer';
+import { type Location } from './location';
+import { type TransferRun } from './pacing';
+
+export async function reencrypt(
+  location: Location,
+  writer: ItemWriter,
+  work: TransferRun,
+): Promise<void> {
+  const { metadata, oldKey } = location.index;
+  // Every restore needs the history files, and retention never deletes them.
+  const histories = [...metadata].filter((entry) => entry.endsWith('.history'));
+  for (const entry of histories.concat([...oldKey])) {
+    const run = location.index.readable(entry);
+    if (run?.key !== 'old') continue;
+    try {
+      await writer.write(run.item, location.read(run, work), work);
+    } catch (error) {
+      // The index records both cases, so the item is uploaded again or reported.
+      if (hasCode(error, 'RemoteGone')) await location.confirm(run, work);
+      else if (!isUnreadable(error)) throw error;
+    }
+  }
+}

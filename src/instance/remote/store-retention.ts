@@ -1,0 +1,106 @@
+/** Applies the retention rules of the archive volumes to the off-site location. */
+import { type Log } from '../../adapters/log';
+import { parseSegment, parseWalFile } from '../../core/archive/wal-files';
+import { OperatingError } from '../../core/errors';
+import { ABOUT, BACKUPS, OPEN } from '../../core/remote/items';
+import { isComplete } from '../../core/remote/store-index';
+import { type WalVerdict } from '../../core/retention/wal';
+import { type StoredWal } from '../archive/archive';
+import {
+  Retention,
+  type Guidance,
+  type JudgedCatalogue,
+  type WalBeside,
+} from '../retention/retention';
+import { type Deletions } from './deletions';
+import { type Location } from './location';
+import { forEachPaced, type TransferRun } from './pacing';
+
+export interface RetentionPass {
+  readonly location: Location;
+  readonly deletions: Deletions;
+  readonly archive: StoredWal;
+  readonly localIds: readonly string[];
+  readonly guidance: Guidance;
+  readonly log: Log;
+  readonly work: TransferRun;
+}
+
+/** Whatever the local archive still has is kept, because it would only be uploaded again. */
+export async function applyRetention(pass: RetentionPass): Promise<void> {
+  const retention = new Retention({ wal: walOf(pass), signal: pass.work.signal, log: pass.log });
+  retention.guide(pass.guidance);
+  if (retention.hasRules) await retention.apply(catalogueOf(pass), []);
+}
+
+/** Complete backups whose data or description cannot be read. They suspend retention. */
+export function unreadableBackups({ index, backups }: Location): readonly string[] {
+  const readable = new Set(backups.map(({ id }) => id));
+  return index
+    .idsIn(BACKUPS)
+    .filter((id) => !readable.has(id) && index.runs(BACKUPS + id).some(isComplete));
+}
+
+function catalogueOf({
+  location,
+  deletions,
+  archive,
+  localIds,
+  work,
+}: RetentionPass): JudgedCatalogue {
+  const problem = 'its off-site copy cannot be decrypted or has no valid description';
+  return {
+    systemIdentifier: archive.systemIdentifier,
+    inUse: localIds,
+    list: async () =>
+      await Promise.resolve({
+        backups: location.backups,
+        broken: unreadableBackups(location).map((id) => ({ id, problem })),
+      }),
+    remove: async (id) => {
+      if (location.backups.some(({ parent }) => parent === id)) {
+        throw new OperatingError('refused', 'BackupInUse', 'an incremental backup depends on it');
+      }
+      const runs = [BACKUPS, ABOUT].flatMap((folder) => location.index.runs(folder + id));
+      if (await deletions.remove({ runs }, work)) return;
+      throw new OperatingError(
+        'refused',
+        'RemoteDenied',
+        deletions.refusal ?? 'deletion is suspended',
+      );
+    },
+  };
+}
+
+function walOf(pass: RetentionPass): WalBeside {
+  const { systemIdentifier, segmentBytes, histories } = pass.archive;
+  const { inventory } = pass.location.index;
+  const contents = { systemIdentifier, segmentBytes, inventory, everywhere: inventory };
+  return {
+    isPaused: false,
+    retained: async () => await Promise.resolve({ ...contents, histories: histories() }),
+    keepFrom: () => undefined,
+    discard: async (_, verdicts) => await discard(pass, verdicts),
+  };
+}
+
+async function discard(
+  { location, deletions, archive, work }: RetentionPass,
+  verdicts: readonly WalVerdict[],
+): Promise<number> {
+  const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
+  const expired: string[] = [];
+  await forEachPaced(location.index.entries(), work, (entry) => {
+    const file = parseWalFile(entry.replace(OPEN, ''));
+    if (file === null || file.kind === 'history') return;
+    const segment = parseSegment(file.segment, archive.segmentBytes);
+    const isExpired = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
+    if (isExpired && archive.locate(file) === null) expired.push(entry);
+  });
+  let count = 0;
+  for (const entry of expired) {
+    if (deletions.isSuspended) break;
+    if (await deletions.remove({ runs: location.index.runs(entry) }, work)) count += 1;
+  }
+  return count;
+}

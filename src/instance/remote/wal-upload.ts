@@ -1,0 +1,155 @@
+/** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { ifMissing } from '../../adapters/files/missing';
+import { type StoredFile } from '../../core/archive/stored-files';
+import {
+  nameOfSegment,
+  nextSegment,
+  parseSegment,
+  parseWalFile,
+  renderWalFile,
+  type Segment,
+} from '../../core/archive/wal-files';
+import { messageOf, OperatingError } from '../../core/errors';
+import { walItem } from '../../core/remote/items';
+import { isReadable } from '../../core/remote/store-index';
+import { type StoredWal } from '../archive/archive';
+import { type WorkerRun } from '../workers/worker';
+import { hasCode } from './failures';
+import { ItemWriter } from './item-writer';
+import { type Listing, type Location } from './location';
+import { forEachPaced } from './pacing';
+
+export interface WalUploadOptions {
+  readonly location: Location;
+  readonly archive: () => Promise<StoredWal>;
+  /** Segments below this number are needed only by older backups and are uploaded last. */
+  readonly firstUrgentSegment: () => number;
+}
+
+interface LocalFile {
+  readonly stored: StoredFile;
+  readonly path: string;
+}
+
+const PASS_MS = 5000;
+/** Scanning a large archive may take at most one part in this many of the elapsed time. */
+const SCAN_SHARE = 20;
+
+export class WalUpload {
+  readonly #options: WalUploadOptions;
+  readonly #writer: ItemWriter;
+  /** Both queues are consumed from the end. */
+  #urgent: LocalFile[] = [];
+  #backlog: LocalFile[] = [];
+  #newest: Segment | null = null;
+  #scan: { revision: string; listing: Listing | null; nextAtMs: number } | null = null;
+  #waitingSinceMs: number | null = null;
+
+  constructor(options: WalUploadOptions) {
+    this.#options = options;
+    this.#writer = new ItemWriter(options.location);
+  }
+
+  /** Null before the first scan. */
+  get waiting(): number | null {
+    return this.#scan === null ? null : this.#urgent.length + this.#backlog.length;
+  }
+
+  /** When the next file to upload was archived, in milliseconds since 1970. */
+  get waitingSinceMs(): number | null {
+    return this.#waitingSinceMs;
+  }
+
+  async run(work: WorkerRun): Promise<void> {
+    const unreadable = new Map<string, { file: LocalFile; error: unknown }>();
+    try {
+      for (const endsAtMs = performance.now() + PASS_MS; performance.now() < endsAtMs;) {
+        await this.#refresh(work);
+        const queue = this.#urgent.length > 0 ? this.#urgent : this.#backlog;
+        const file = queue.at(-1);
+        if (file === undefined) break;
+        await this.#upload(file, work).catch((error: unknown) => {
+          if (!hasCode(error, 'WalFileUnreadable')) throw error;
+          unreadable.set(file.path, { file, error });
+        });
+        queue.pop();
+      }
+    } finally {
+      for (const { file } of unreadable.values()) this.#backlog.push(file);
+    }
+    if (this.waiting === 0) this.#waitingSinceMs = null;
+    const [first] = unreadable.values();
+    if (first !== undefined) throw first.error;
+  }
+
+  async #upload({ stored, path }: LocalFile, work: WorkerRun): Promise<void> {
+    if (this.#isStored(stored)) return;
+    // Retention may have deleted the file. If it was needed, the status reports the gap.
+    const stats = await stat(path).catch(ifMissing(null));
+    if (stats === null) return;
+    this.#waitingSinceMs = stats.mtimeMs;
+    await this.#writer.write(walItem(stored), contentOf(path), work);
+  }
+
+  #isStored({ file, hash }: StoredFile): boolean {
+    const runs = this.#options.location.index.runs(renderWalFile(file));
+    return runs.some((run) => isReadable(run) && run.item.includes(hash));
+  }
+
+  async #refresh(work: WorkerRun): Promise<void> {
+    const archive = await this.#options.archive();
+    const scan = this.#scan;
+    if (scan?.revision === archive.revision && scan.listing === this.#options.location.listing) {
+      return;
+    }
+    if (scan === null || performance.now() >= scan.nextAtMs) await this.#scanAll(archive, work);
+    else this.#findSuccessors(archive);
+  }
+
+  async #scanAll({ revision, files, segmentBytes }: StoredWal, work: WorkerRun): Promise<void> {
+    const startedAtMs = performance.now();
+    const { listing } = this.#options.location;
+    const firstUrgent = this.#options.firstUrgentSegment();
+    const histories: LocalFile[] = [];
+    const urgent: LocalFile[] = [];
+    const backlog: LocalFile[] = [];
+    let newest = '';
+    await forEachPaced(files(), work, (each) => {
+      const { file } = each.stored;
+      if (file.kind === 'segment') newest = file.segment;
+      if (this.#isStored(each.stored)) return;
+      if (file.kind === 'history') histories.push(each);
+      else if ((parseSegment(file.segment, segmentBytes)?.number ?? 0) < firstUrgent) {
+        backlog.push(each);
+      } else urgent.push(each);
+    });
+    this.#urgent = histories.concat(urgent).reverse();
+    this.#backlog = backlog;
+    this.#newest = parseSegment(newest, segmentBytes);
+    const nextAtMs = startedAtMs + (performance.now() - startedAtMs) * SCAN_SHARE;
+    this.#scan = { revision, listing, nextAtMs };
+  }
+
+  /** Finds new segments of the current timeline between scans. */
+  #findSuccessors({ locate, segmentBytes }: StoredWal): void {
+    while (this.#newest !== null) {
+      const next = nextSegment(this.#newest);
+      const file = parseWalFile(nameOfSegment(next, segmentBytes));
+      const found = file === null ? null : locate(file);
+      if (found === null) return;
+      this.#urgent.unshift(found);
+      this.#newest = next;
+    }
+  }
+}
+
+async function* contentOf(path: string): AsyncGenerator<Buffer> {
+  try {
+    yield* createReadStream(path) as AsyncIterable<Buffer>;
+  } catch (error) {
+    const message = `could not read ${path} for upload: ${messageOf(error)}. Check the archive volume`;
+    throw new OperatingError('transient', 'WalFileUnreadable', message, error);
+  }
+}

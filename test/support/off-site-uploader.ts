@@ -1,0 +1,267 @@
+/** The real off-site workers on a real archive directory, with short intervals and a store in memory. */
+import { createHash, randomBytes } from 'node:crypto';
+import { appendFileSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { createLogger } from 'winston';
+import { type ObjectStore } from '../../src/adapters/remote/object-store';
+import { Remote } from '../../src/adapters/remote/remote';
+import { nameOfSegment, parseWalFile } from '../../src/core/archive/wal-files';
+import { OperatingError } from '../../src/core/errors';
+import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
+import { type RemoteReport } from '../../src/core/protocol';
+import { type TimedPosition } from '../../src/core/remote/report';
+import {
+  historyFile,
+  parseTimelineHistory,
+  type Histories,
+} from '../../src/core/replication/timelines';
+import { ArchiveStore } from '../../src/instance/archive/archive-store';
+import { RemoteCopies, type RemoteCopiesOptions } from '../../src/instance/remote/remote-copies';
+import { Supervisor } from '../../src/instance/workers/supervisor';
+
+export const SEGMENT_BYTES = 1024 ** 2;
+export const BASE = 'orders/7';
+const DATABASE = { systemIdentifier: '7', segmentBytes: SEGMENT_BYTES };
+
+export const lsnAt = (segment: number, offset = 0): Lsn =>
+  formatLsn(BigInt(segment * SEGMENT_BYTES + offset));
+
+/** `stored` follows a PUT that has taken effect, before its response arrives. */
+type Operation = 'list' | 'get' | 'put' | 'stored' | 'remove';
+
+export class MemoryObjects implements ObjectStore {
+  readonly objects = new Map<string, Buffer>();
+  readonly requests: { operation: Operation; name: string }[] = [];
+  intercept: (operation: Operation, name: string) => unknown = () => undefined;
+
+  refuse(refused: Operation, pattern = /./): void {
+    this.intercept = (operation, name) => {
+      if (operation !== refused || !pattern.test(name)) return;
+      throw new OperatingError('refused', 'RemoteDenied', 'access denied');
+    };
+  }
+
+  heal(): void {
+    this.intercept = () => undefined;
+  }
+
+  names(pattern = /./): string[] {
+    return [...this.objects.keys()].filter((name) => pattern.test(name)).toSorted();
+  }
+
+  expire(pattern: RegExp): void {
+    for (const name of this.names(pattern)) this.objects.delete(name);
+  }
+
+  count(wanted: Operation, pattern = /./): number {
+    return this.requests.filter(({ operation, name }) => operation === wanted && pattern.test(name))
+      .length;
+  }
+
+  async list(prefix: string): Promise<readonly string[]> {
+    const names = this.names().filter((name) => name.startsWith(prefix));
+    await this.#request('list', prefix);
+    return names;
+  }
+
+  async *listPages(prefix: string): AsyncGenerator<readonly string[]> {
+    yield await this.list(prefix);
+  }
+
+  async get(name: string): Promise<Buffer> {
+    await this.#request('get', name);
+    const content = this.objects.get(name);
+    if (content === undefined) throw new OperatingError('transient', 'RemoteGone', name);
+    return content;
+  }
+
+  async put(name: string, content: Buffer): Promise<void> {
+    await this.#request('put', name);
+    if (!this.objects.has(name)) this.objects.set(name, content);
+    await this.#request('stored', name);
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#request('remove', name);
+    this.objects.delete(name);
+  }
+
+  async #request(operation: Operation, name: string): Promise<void> {
+    this.requests.push({ operation, name });
+    await nextTurn();
+    await this.intercept(operation, name);
+  }
+}
+
+export class Uploader {
+  readonly directory = mkdtempSync(join(tmpdir(), 'pgswarm-uploader-'));
+  readonly archive = new ArchiveStore({
+    ...DATABASE,
+    volume: this.directory,
+    compression: 'none',
+    mayDiffer: () => false,
+    onCorrupt: () => undefined,
+  });
+  readonly backups = new Map<string, { description: Buffer; data: Buffer; sha256: string }>();
+  clusterUid = 'first';
+  keep: number | null = null;
+  primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
+  #histories: Histories = {};
+  #copies: RemoteCopies | null = null;
+  readonly #local = {
+    database: DATABASE,
+    isQuiet: false,
+    segmentInUse: null as RemoteCopiesOptions['archive']['segmentInUse'],
+    bring: this.archive.get.bind(this.archive),
+    stored: async () => {
+      await this.archive.open();
+      return {
+        ...DATABASE,
+        revision: this.archive.revision,
+        files: () => this.archive.paths(),
+        locate: this.archive.locate.bind(this.archive),
+        histories: () => this.#histories,
+      };
+    },
+  };
+
+  start(store: ObjectStore, keys: readonly Buffer[], listEveryMs = 20): void {
+    this.stop();
+    const log = createLogger({ silent: true });
+    const supervisor = new Supervisor(log);
+    this.#copies = new RemoteCopies({
+      cluster: 'orders',
+      archive: this.#local,
+      backups: {
+        listed: [],
+        ids: () => [...this.backups.keys()],
+        files: async (id) => {
+          const { data, sha256 } = this.backups.get(id)!;
+          return await Promise.resolve({
+            directories: [],
+            files: [{ path: 'data', bytes: data.length, sha256 }],
+          });
+        },
+        openFile: async (id, path) => {
+          const content = this.backups.get(id)![path === 'data' ? 'data' : 'description'];
+          return await Promise.resolve({
+            bytes: content.length,
+            stream: Readable.from(chunksOf(content)),
+          });
+        },
+      },
+      supervisor: {
+        start: (worker) => supervisor.start({ ...worker, intervalMs: 10, maxBackoffMs: 10 }),
+      },
+      connect: async () => await Promise.resolve(new Remote(store, keys)),
+      spoolDirectory: this.directory,
+      listEveryMs,
+      openEveryMs: 0,
+      log,
+    });
+  }
+
+  stop(): void {
+    this.#copies?.close();
+  }
+
+  dispose(): void {
+    this.stop();
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  /** Advances the primary's position and clock, and returns the new time. */
+  commit(lsn = this.primary.lsn, timeline = this.primary.timeline): string {
+    const at = new Date(Date.parse(this.primary.at) + 1000).toISOString();
+    this.primary = { timeline, lsn, at };
+    return at;
+  }
+
+  async completeSegment(number: number): Promise<void> {
+    await this.#archiveFile(this.#nameOf(number), randomBytes(SEGMENT_BYTES));
+    this.commit(lsnAt(number + 1));
+  }
+
+  append(number: number, content: string): void {
+    const name = this.#nameOf(number);
+    const path = join(this.directory, name);
+    appendFileSync(path, content);
+    const { size: bytes } = statSync(path);
+    this.#local.segmentInUse = { name, path, bytes };
+    this.commit(lsnAt(number, bytes));
+  }
+
+  /** Switches from timeline 1 to timeline 2. */
+  async promote(lsn: Lsn): Promise<void> {
+    const text = `1\t${lsn}\tno recovery target specified\n`;
+    await this.#archiveFile(historyFile(2), Buffer.from(text));
+    this.#histories = { 2: parseTimelineHistory(text) };
+    this.commit(lsn, 2);
+  }
+
+  backUp(segment: number, data = randomBytes(100)): string {
+    const id = `20200101T00000${segment}Z`;
+    const at = `2020-01-01T00:00:0${segment}.000Z`;
+    const { timeline } = this.primary;
+    const description = JSON.stringify({
+      ...{ id, method: 'base', parent: null, format: 'tar', compression: 'none' },
+      ...{ cluster: 'orders', server: 'pg1', systemIdentifier: '7', postgresVersion: '17.6' },
+      ...{ startedAt: at, stoppedAt: at, bytes: data.length, because: 'test', spec: null },
+      wal: { timeline, startLsn: lsnAt(segment, 1), stopLsn: lsnAt(segment, 2) },
+    });
+    const sha256 = createHash('sha256').update(data).digest('hex');
+    this.backups.set(id, { description: Buffer.from(description), data, sha256 });
+    return id;
+  }
+
+  /** Exchanges heartbeats until the report satisfies the predicate. */
+  async until(isExpected: (report: RemoteReport) => boolean): Promise<RemoteReport> {
+    for (const endsAtMs = performance.now() + 20_000; ;) {
+      const { clusterUid, primary, keep } = this;
+      this.#copies!.follow({
+        spec: { secret: 'keys', volume: 'store' },
+        context: { clusterUid, primary },
+        guidance: {
+          rules: { keep, maxAgeMs: null },
+          timeline: primary.timeline,
+          replayedLsn: null,
+          leaderMs: null,
+        },
+        postgres: { state: 'unknown' },
+      });
+      const report = this.#copies!.report().remote!;
+      if (isExpected(report)) return report;
+      if (performance.now() > endsAtMs) throw new Error(`timed out: ${JSON.stringify(report)}`);
+      await sleep(5);
+    }
+  }
+
+  async untilCurrent(): Promise<RemoteReport> {
+    return await this.until(({ store }) => store?.restorableUntil === this.primary.at);
+  }
+
+  /** Waits for a listing that starts after this call. */
+  async untilListed(): Promise<RemoteReport> {
+    const calledAtMs = performance.now();
+    return await this.until(
+      ({ store }) => performance.now() - (store?.listingAgeMs ?? Infinity) > calledAtMs + 10,
+    );
+  }
+
+  #nameOf(number: number): string {
+    return nameOfSegment({ timeline: this.primary.timeline, number }, SEGMENT_BYTES);
+  }
+
+  async #archiveFile(name: string, content: Buffer): Promise<void> {
+    const path = join(this.directory, 'incoming');
+    writeFileSync(path, content);
+    await this.archive.put(parseWalFile(name)!, path);
+  }
+}
+
+function* chunksOf(content: Buffer): Generator<Buffer> {
+  for (let at = 0; at < content.length; at += 65_536) yield content.subarray(at, at + 65_536);
+}

@@ -1,0 +1,372 @@
+/** The off-site workers: what reaches the store, and what the report claims about it. */
+import { randomBytes } from 'node:crypto';
+import { buffer } from 'node:stream/consumers';
+import { gunzipSync } from 'node:zlib';
+import { expect } from 'chai';
+import { Remote } from '../../src/adapters/remote/remote';
+import { seal, unseal } from '../../src/adapters/remote/sealing';
+import { messageOf } from '../../src/core/errors';
+import { PART_BYTES } from '../../src/core/remote/parts';
+import { CONCURRENT_PARTS } from '../../src/instance/remote/item-writer';
+import { LongTransfer } from '../../src/instance/remote/pacing';
+import { BASE, lsnAt, MemoryObjects, Uploader } from '../support/off-site-uploader';
+
+const KEY = randomBytes(32);
+const NEW_KEY = randomBytes(32);
+const { signal } = new AbortController();
+const HOUR_MS = 3_600_000;
+
+describe('off-site uploads', () => {
+  let store: MemoryObjects;
+  let server: Uploader;
+  let other: Uploader;
+
+  /** The decrypted content of every complete item, as a restore reads it. */
+  const contents = async (...keys: Buffer[]): Promise<Record<string, string>> => {
+    const remote = new Remote(store, keys);
+    const found: Record<string, string> = {};
+    for (const [item, seen] of await remote.items(BASE, signal)) {
+      if (seen.whole === null || item.startsWith('owner/')) continue;
+      found[item] = (await buffer(remote.get(BASE, item, seen, signal))).toString('latin1');
+    }
+    return found;
+  };
+  const openWal = (key = KEY): string =>
+    store
+      .names(/\/open\//)
+      .map((name) => gunzipSync(unseal([key], name, store.objects.get(name)!)).toString())
+      .join('');
+  const hasBackup = async (id: string, data: Buffer): Promise<boolean> =>
+    (await contents(KEY))[`backups/${id}`]?.includes(data.toString('latin1')) === true;
+  const forgetLocalWal = async (): Promise<void> => {
+    for (const { file } of [...server.archive.files()]) {
+      if (file.kind === 'segment') await server.archive.remove(file);
+    }
+  };
+  /** Version 0.2.0 wrote no owner marker, and its run ids do not identify the key. */
+  const downgrade = (keyFor: (name: string) => Buffer = () => KEY): void => {
+    server.stop();
+    store.expire(/\/owner\//);
+    for (const [name, sealed] of [...store.objects]) {
+      const legacy = name.replace(/\/\w{8}(\w{8}\/\d{6}(\.end)?)$/, '/00000000$1');
+      store.objects.delete(name);
+      store.objects.set(legacy, seal(keyFor(name), legacy, unseal([KEY], name, sealed)));
+    }
+    store.requests.length = 0;
+  };
+
+  beforeEach(async () => {
+    store = new MemoryObjects();
+    [server, other] = [new Uploader(), new Uploader()];
+    await server.promote(lsnAt(1));
+    server.backUp(1);
+    await server.completeSegment(1);
+    server.append(2, 'one');
+    server.start(store, [KEY]);
+    await server.untilCurrent();
+  });
+
+  afterEach(() => {
+    server.dispose();
+    other.dispose();
+  });
+
+  describe('recovery point', () => {
+    it('advances on an idle cluster without further uploads', async () => {
+      const puts = store.count('put');
+      server.commit();
+      await server.untilCurrent();
+      expect([store.count('put'), openWal()]).to.deep.equal([puts, 'one']);
+    });
+
+    it('does not advance while the local archive lags behind the primary', async () => {
+      const { at } = server.primary;
+      server.commit(lsnAt(2, 4));
+      const report = await server.untilListed();
+      expect([report.waiting, report.store?.restorableUntil]).to.deep.equal([0, at]);
+    });
+
+    it('is withdrawn if the history file of the current timeline is missing', async () => {
+      store.refuse('put');
+      store.expire(/history/);
+      const report = await server.untilListed();
+      expect(report.store?.obstacle?.reason).to.equal('HistoryMissing');
+      expect(report.store?.restorableUntil).to.equal(null);
+    });
+
+    it('is withdrawn if a segment is lost, until a newer backup arrives', async () => {
+      await forgetLocalWal();
+      store.expire(/\/wal\/0/);
+      const report = await server.untilListed();
+      expect(report.store?.obstacle?.reason).to.equal('WalMissing');
+      expect(report.store?.restorableUntil).to.equal(null);
+      server.backUp(2);
+      await server.untilCurrent();
+    });
+
+    it('is withdrawn if the only backup is lost', async () => {
+      server.backups.clear();
+      store.expire(/\/backups\//);
+      const report = await server.untilListed();
+      expect([report.backups, report.store?.obstacle?.reason]).to.deep.equal([0, 'NoBackup']);
+    });
+  });
+
+  describe('store failures', () => {
+    it('reports refused writes continuously, without listing the store again', async () => {
+      server.start(store, [KEY], HOUR_MS);
+      await server.untilCurrent();
+      const { at } = server.primary;
+      const listings = store.count('list', /7\/$/);
+      store.refuse('put');
+      server.append(2, 'two');
+      const report = await server.until(({ problem }) => (problem?.forMs ?? 0) > 150);
+      expect(report.problem?.reason).to.equal('RemoteDenied');
+      expect(report.store?.restorableUntil).to.equal(at);
+      expect(report.behindMs).to.be.above(100);
+      expect(store.count('list', /7\/$/)).to.equal(listings);
+    });
+
+    it('keeps the open segment intact if the response to a PUT is lost', async () => {
+      store.refuse('stored');
+      server.append(2, 'two');
+      await server.until(({ problem }) => problem !== null);
+      server.append(2, 'three');
+      store.heal();
+      await server.untilCurrent();
+      expect(openWal()).to.equal('onetwothree');
+    });
+
+    it('leaves no gap in the store while a segment cannot be uploaded', async () => {
+      store.refuse('put', /\/wal\/.*02-/);
+      for (const number of [2, 3]) await server.completeSegment(number);
+      server.append(4, 'later');
+      await server.until(({ problem }) => (problem?.forMs ?? 0) > 50);
+      expect([openWal(), store.names(/\/wal\/0/).length]).to.deep.equal(['one', 1]);
+    });
+
+    it('continues uploading if deletions are refused', async () => {
+      store.refuse('remove');
+      await server.completeSegment(2);
+      await server.until((report) => report.store?.warnings.length === 1);
+      server.append(3, 'two');
+      server.backUp(3);
+      await server.untilCurrent();
+      expect((await server.until(({ backups }) => backups === 2)).problem).to.equal(null);
+      store.heal();
+      await server.until((report) => report.store?.warnings.length === 0);
+      expect(openWal()).to.equal('two');
+    });
+
+    it('uploads objects again that have disappeared', async () => {
+      const before = await contents(KEY);
+      store.expire(/./);
+      await server.untilListed();
+      await server.untilCurrent();
+      expect(await contents(KEY)).to.deep.equal(before);
+      expect(openWal()).to.equal('one');
+      await server.until(() => store.names(/\/owner\//).length === 1);
+    });
+
+    it('remembers uploads that finish during a listing', async () => {
+      let finish: ((value?: unknown) => void) | null = null;
+      store.intercept = (operation, name) =>
+        operation === 'list' && name === `${BASE}/` && new Promise((resolve) => (finish = resolve));
+      await server.until(() => finish !== null);
+      await server.completeSegment(2);
+      await server.untilCurrent();
+      const first = finish!;
+      first();
+      await server.until(() => finish !== first);
+      await server.untilCurrent();
+      expect(store.count('put', /\/wal\/0/)).to.equal(2);
+    });
+
+    it('keeps the longer open segment of the previous uploader', async () => {
+      server.stop();
+      await other.promote(lsnAt(1));
+      other.append(2, 'on');
+      other.commit(server.primary.lsn);
+      other.start(store, [KEY]);
+      await other.untilCurrent();
+      await other.until(() => store.count('stored', /\/open\//) === 2);
+      await other.untilListed();
+      expect(openWal()).to.include('one');
+      other.append(2, 'e more');
+      await other.until(() => openWal() === 'one more');
+    });
+  });
+
+  describe('backups', () => {
+    it('reports a damaged backup until a newer one is stored, and uploads the others', async () => {
+      const [intact, damaged] = [randomBytes(100), randomBytes(100)];
+      const id = server.backUp(2, intact);
+      server.backUp(3, damaged);
+      damaged.fill(0);
+      const report = await server.until(({ problem }) => problem !== null);
+      expect([report.problem?.reason, report.backups]).to.deep.equal(['BackupDamaged', 2]);
+      expect(await hasBackup(id, intact)).to.equal(true);
+      server.backUp(4);
+      const later = await server.until(({ problem }) => problem === null);
+      expect(later.store?.warnings.join()).to.include('000003Z is damaged');
+    });
+
+    it('limits the parts in flight, and uploads WAL while they hang', async () => {
+      store.intercept = (_, name) => name.includes('/backups/') && new Promise(() => undefined);
+      const id = server.backUp(2, Buffer.alloc((CONCURRENT_PARTS + 2) * PART_BYTES));
+      const puts = (): number => store.count('put', new RegExp(`backups/${id}`));
+      await server.until(() => puts() >= CONCURRENT_PARTS);
+      await server.completeSegment(2);
+      await server.untilCurrent();
+      expect(puts()).to.equal(CONCURRENT_PARTS);
+    });
+
+    it('resumes an interrupted upload after a restart', async () => {
+      store.refuse('put', /backups.*end$/);
+      const data = randomBytes(PART_BYTES);
+      const id = server.backUp(2, data);
+      await server.until(({ problem }) => problem !== null);
+      server.start(store, [KEY]);
+      store.heal();
+      await server.until(({ backups }) => backups === 2);
+      expect(store.count('put', /backups.*000000$/)).to.equal(1);
+      expect(await hasBackup(id, data)).to.equal(true);
+    });
+
+    it('does not complete an upload that started from a damaged copy', async () => {
+      const data = randomBytes(1.5 * PART_BYTES);
+      const id = server.backUp(2, data);
+      data[0]! ^= 1;
+      await server.until(({ problem }) => problem?.reason === 'BackupDamaged');
+      data[0]! ^= 1;
+      server.start(store, [KEY]);
+      await server.until(({ backups }) => backups === 2);
+      expect(await hasBackup(id, data)).to.equal(true);
+    });
+
+    it('deletes WAL only after the backup that needs it', async () => {
+      await server.completeSegment(2);
+      server.backups.clear();
+      server.backUp(2);
+      await server.untilCurrent();
+      await forgetLocalWal();
+      store.refuse('remove', /backups/);
+      server.keep = 1;
+      await server.until(() => store.count('remove', /backups/) > 1);
+      expect(store.names(/\/wal\/0/)).to.have.length(2);
+      store.heal();
+      await server.until(() => store.names(/\/wal\/0/).length === 1);
+      expect((await server.untilCurrent()).backups).to.equal(1);
+    });
+  });
+
+  describe('key changes', () => {
+    for (const version of ['this version', '0.2.0']) {
+      it(`re-encrypts a copy written by ${version}, despite an interruption`, async () => {
+        const before = await contents(KEY);
+        if (version === '0.2.0') downgrade();
+        server.backups.clear();
+        await forgetLocalWal();
+        store.refuse('put', /backups/);
+        server.start(store, [NEW_KEY, KEY]);
+        const interrupted = await server.until(({ problem }) => problem !== null);
+        expect(interrupted.store?.oldKeyItems).to.be.above(0);
+        server.start(store, [NEW_KEY, KEY]);
+        store.refuse('remove');
+        await server.until((report) => report.store?.oldKeyItems === 0);
+        expect(await contents(NEW_KEY)).to.deep.equal(before);
+        store.heal();
+        await server.until(() => store.names(/\/(wal|about|backups|open)\//).length === 5);
+        expect(await contents(NEW_KEY)).to.deep.equal(before);
+        expect(openWal(NEW_KEY)).to.equal('one');
+      });
+    }
+
+    it('reports a key that was removed too early, and uploads the local files again', async () => {
+      const before = await contents(KEY);
+      store.refuse('put');
+      server.start(store, [NEW_KEY]);
+      expect((await server.untilListed()).store?.obstacle?.reason).to.equal('RemoteKeyMissing');
+      store.heal();
+      await server.untilCurrent();
+      expect(await contents(NEW_KEY)).to.deep.equal(before);
+    });
+
+    it('finds the segment at which 0.2.0 changed the key', async () => {
+      for (const number of [2, 3, 4, 5]) await server.completeSegment(number);
+      await server.untilCurrent();
+      downgrade((name) => (/0[12]-/.test(name) ? KEY : NEW_KEY));
+      server.start(store, [NEW_KEY, KEY]);
+      await server.until((report) => report.store?.oldKeyItems === 0);
+      expect(store.count('put', /\/wal\//)).to.equal(2);
+      expect(Object.keys(await contents(NEW_KEY))).to.have.length(8);
+    });
+  });
+
+  describe('ownership', () => {
+    it('continues a copy written by 0.2.0 without uploading it again', async () => {
+      downgrade();
+      server.append(2, 'two');
+      server.start(store, [KEY]);
+      await server.untilCurrent();
+      expect(store.count('put', /\/(wal|backups)\//)).to.equal(0);
+    });
+
+    it('continues after the cluster is recreated from its volumes', async () => {
+      server.clusterUid = 'second';
+      server.append(2, 'two');
+      server.start(store, [KEY]);
+      await server.untilCurrent();
+      expect(store.names(/\/owner\/second\//)).to.have.length(1);
+    });
+
+    const conflicts: Record<string, () => unknown> = {
+      'less WAL': () => other.append(1, 'real'),
+      'a different open segment': () => other.append(2, 'real'),
+      'a different complete segment': async () => {
+        store.expire(/\/open\//);
+        await other.completeSegment(1);
+      },
+      'no WAL left to compare': () => other.append(9, 'real'),
+      'different WAL than 0.2.0 stored': () => {
+        downgrade();
+        other.append(2, 'real');
+      },
+    };
+    for (const [what, diverge] of Object.entries(conflicts)) {
+      it(`refuses a cluster with the same history file and ${what}`, async () => {
+        server.stop();
+        other.clusterUid = 'second';
+        await other.promote(lsnAt(1));
+        await diverge();
+        const before = store.names();
+        other.start(store, [KEY]);
+        const report = await other.until(({ problem }) => (problem?.forMs ?? 0) > 30);
+        expect([report.problem?.reason, report.store]).to.deep.equal([
+          'HistoryConflict',
+          undefined,
+        ]);
+        expect(store.names()).to.deep.equal(before);
+        store.expire(/./);
+        await other.until(() => store.names(/history/).length === 1);
+      });
+    }
+  });
+});
+
+describe('a long off-site transfer', () => {
+  it('succeeds while data is stored, and reports a later failure in the next run', async () => {
+    let stored: (() => void) | undefined;
+    let fail: ((error: Error) => void) | undefined;
+    const transfer = new LongTransfer(async (run) => {
+      stored = run.stored;
+      await new Promise((_, reject) => (fail = reject));
+    }, 0);
+    const work = { signal, progress: () => undefined };
+    const first = transfer.run(work);
+    stored!();
+    await first;
+    fail!(new Error('connection reset'));
+    expect(await transfer.run(work).catch(messageOf)).to.equal('connection reset');
+  });
+});
