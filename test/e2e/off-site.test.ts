@@ -43,15 +43,14 @@ ${bootstrap}`,
   const apply = async (...args: Parameters<typeof file>): Promise<void> => {
     await deployment.mustPgswarm('apply', '-f', file(...args), '--wait=180');
   };
-  /** The WAL of what was written last is archived first. */
+  /** Waits until the status claims that all commits so far can be restored. */
   const copied = async (by: string): Promise<void> => {
-    const switched = 'select pg_walfile_name(pg_switch_wal())';
-    const { primary } = (await deployment.status(CLUSTER))!;
-    const segment = await deployment.asSuperuser(CLUSTER, primary ?? '', switched);
-    await deployment.until(CLUSTER, `all of ${segment} copied by ${by}`, ({ offSite, servers }) => {
-      const last = servers.find(({ name }) => name === by)?.archive?.lastArchivedWal ?? '';
-      return offSite?.server === by && offSite.waiting === 0 && last.slice(8) >= segment.slice(8);
-    });
+    const now = new Date().toISOString();
+    await deployment.until(
+      CLUSTER,
+      `restorable up to ${now}, uploaded by ${by}`,
+      ({ offSite }) => offSite?.server === by && (offSite.restorableUntil ?? '') >= now,
+    );
   };
 
   before(async function () {
@@ -80,9 +79,8 @@ ${bootstrap}`,
     await deployment.mustPgswarm('backup', CLUSTER);
     await deployment.sql(CLUSTER, 'insert into numbers values (2)');
     await copied('pg2');
-    await deployment.until(CLUSTER, 'a backup off site', ({ offSite }) => offSite?.backups === 1);
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.match(
-      /off site: all WAL of pg2, and 1 backup is there/,
+      /off site: restorable up to \S+Z \(1 backup, .*uploader pg2\)/,
     );
     expect(await deployment.mustPgswarm('drill', CLUSTER, '--remote')).to.match(
       /had back from off site: restored on pg2/,

@@ -724,7 +724,7 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'off-site-behind',
-    because: /^pg2 has copied nothing off site for 90s: no entry$/,
+    because: /^off-site copying on pg2 has been failing for 90s: no entry$/,
   },
   {
     name: 'an archive that fails for a moment',

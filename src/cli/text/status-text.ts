@@ -1,6 +1,7 @@
 /** A status for people: at most 80 columns, what is wrong named after what is. */
 import { bestWindow, type WindowPoint } from '../../core/archive/window-report';
 import { describeCommit } from '../../core/git/source';
+import { offSiteSummary } from '../../core/remote/summary';
 import { outcomeText, type TrialResult } from '../../core/restore/trial';
 import { formatDuration } from '../../core/spec/quantities';
 import { type LastChange, type PromotionRequest } from '../../core/state';
@@ -156,14 +157,7 @@ function archivesText({ servers }: Status): readonly string[] {
 }
 
 function offSiteText({ offSite }: Status): readonly string[] {
-  if (offSite === undefined) return [];
-  const { server, waiting, behindMs, backups, problem } = offSite;
-  if (server === null || waiting === null) return [`off site: nothing is known${because(problem)}`];
-  const copied = `${backups === 1 ? '1 backup is' : `${backups ?? 0} backups are`} there`;
-  if (waiting === 0) return [`off site: all WAL of ${server}, and ${copied}`];
-  const files = waiting === 1 ? '1 file waits' : `${waiting} files wait`;
-  const age = behindMs === null ? '' : `, the oldest for ${seconds(behindMs)}`;
-  return [`off site: ${files} on ${server}${age}; ${copied}${because(problem)}`];
+  return offSite === undefined ? [] : [`off site: ${offSiteSummary(offSite)}`];
 }
 
 /** What is the matter with one that stands still is said by the condition. */
@@ -179,7 +173,6 @@ const subscriptionsText = ({ subscriptions = [] }: Status): readonly string[] =>
     return `subscription ${name}: ${lag}${copy}${failed}${lack}`;
   });
 
-const because = (problem: string | null): string => (problem === null ? '' : `: ${problem}`);
 const seconds = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
 function requestText({ to, by, at, acceptsLoss }: PromotionRequest, now: Date): string {

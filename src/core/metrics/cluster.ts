@@ -81,6 +81,10 @@ export const clusterFamilies = {
     'How long the oldest WAL among them has waited; 0 when all is there.',
     'cluster',
   ),
+  pgswarm_cluster_off_site_restorable_until_timestamp_seconds: gauge(
+    'The off-site copy contains every commit acknowledged before this time. Absent if unknown or not restorable.',
+    'cluster',
+  ),
   pgswarm_cluster_off_site_backups: gauge('Backups that are off site.', 'cluster'),
   pgswarm_cluster_subscription_following: gauge(
     '1 while the changes of its publisher arrive.',
@@ -235,13 +239,15 @@ function newestBackup(
 
 function offSiteSamples({ cluster, offSite }: Status): readonly ClusterSample[] {
   if (offSite?.waiting == null) return [];
-  const { waiting, behindMs, backups } = offSite;
+  const { waiting, behindMs, backups, restorableUntil } = offSite;
   return sampled(
     { cluster },
     {
       pgswarm_cluster_off_site_waiting_files: waiting,
       pgswarm_cluster_off_site_behind_seconds: (behindMs ?? 0) / 1000,
       pgswarm_cluster_off_site_backups: backups,
+      pgswarm_cluster_off_site_restorable_until_timestamp_seconds:
+        restorableUntil == null ? null : Date.parse(restorableUntil) / 1000,
     },
   );
 }

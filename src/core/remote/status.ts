@@ -1,60 +1,151 @@
-/** How the copy off site goes on, for people. */
-import { PROTOCOL_OF_OFF_SITE } from '../protocol';
+/** The status of the off-site copy and the verdict for the OffSiteCopy condition. */
+import { PROTOCOL_OF_OFF_SITE, type RemoteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
-import { type View } from '../situation';
+import { type ServerView, type View } from '../situation';
+import { isDrifted } from '../swarm/drift';
 import { remoteCopier } from './copier';
+import { type StoreReport } from './report';
 
+/** The optional fields are absent if the operator is older than 0.3.0. */
 export interface OffSiteStatus {
-  /** That copies; null: nobody does. */
+  /** The uploading server; null if no server reports uploads. */
   readonly server: string | null;
-  /** WAL files and backups that are not there yet; null: not known. */
+  /** WAL files and backups waiting for upload; null if unknown. */
   readonly waiting: number | null;
-  /** How old the oldest WAL of them is; null: all of it is there. */
+  /** How long the oldest WAL has waited for upload; null if none is known to be waiting. */
   readonly behindMs: number | null;
+  /** Complete, readable backups in the store; null if unknown. */
   readonly backups: number | null;
-  /** Why it does not go on. */
   readonly problem: string | null;
+  /**
+   * A restore from the store alone contains every commit acknowledged before this time (ISO 8601).
+   * Null if that time is unknown or the copy cannot be restored.
+   */
+  readonly restorableUntil?: string | null;
+  /** When the last complete listing of the store started (ISO 8601). */
+  readonly listedAt?: string | null;
+  /** Whether the keys after the first are still needed; null if there are none, or if unknown. */
+  readonly oldKeysNeeded?: boolean | null;
+  /** Problems that do not prevent a restore of the latest state. */
+  readonly warnings?: readonly string[];
 }
 
 export interface OffSiteTrouble {
   readonly reason: string;
   readonly because: string;
+  /** Evidence is missing, as it briefly is after every change of roles. A grace period applies. */
+  readonly isUnknown?: true;
 }
 
-/** What is over sooner is not worth anybody's attention. */
 const FAILING_AFTER_MS = 60_000;
-const BEHIND_MAX_MS = 10 * 60_000;
+const BEHIND_MAX_MS = 2 * 60_000;
 
-/** Absent: there is no copy off site. */
+const UNKNOWN = {
+  waiting: null,
+  behindMs: null,
+  backups: null,
+  restorableUntil: null,
+  listedAt: null,
+  oldKeysNeeded: null,
+  warnings: [],
+} as const;
+
+/** The field is absent if no off-site copy is configured. */
 export function offSiteStatus(view: View): { readonly offSite?: OffSiteStatus } {
   if (view.spec.archive.remote === undefined) return {};
-  const found = view.servers.find(({ report }) => report?.remote !== undefined);
-  const { waiting = null, behindMs = null, backups = null, problem } = found?.report?.remote ?? {};
-  return {
-    offSite: {
-      ...{ server: found?.name ?? null, waiting, behindMs, backups },
-      problem: problem?.message ?? null,
-    },
-  };
+  const uploader = uploaderOf(view);
+  const remote = uploader?.report?.remote;
+  const trouble = offSiteTrouble(view)?.because ?? null;
+  if (uploader === undefined || remote === undefined) {
+    return { offSite: { server: null, ...UNKNOWN, problem: trouble } };
+  }
+  const problem = remote.problem?.message ?? trouble;
+  const contents = contentsOf(view, uploader, remote);
+  return { offSite: { server: uploader.name, ...UNKNOWN, ...contents, problem } };
 }
 
-/** null: nothing is wrong, or there is no copy off site. */
+function contentsOf(
+  view: View,
+  { lastSeenMs }: ServerView,
+  { waiting, behindMs, backups, store }: RemoteReport,
+): Partial<OffSiteStatus> {
+  if (store === undefined) return waiting === null ? {} : { waiting, behindMs, backups };
+  const ageMs = store.listingAgeMs + view.nowMs - (lastSeenMs ?? view.nowMs);
+  const listedAt = new Date(Date.parse(view.situation.now) - ageMs).toISOString();
+  if (isStale(store)) return { waiting, behindMs, listedAt };
+  const { restorableUntil, oldKeyItems, warnings } = store;
+  // A server that still runs with the previous secret may take over and use the old key again.
+  const isUpdating = (): boolean => view.servers.some((server) => isDrifted(server, view));
+  const oldKeysNeeded = oldKeyItems === null ? null : oldKeyItems > 0 || isUpdating();
+  return { waiting, behindMs, backups, restorableUntil, listedAt, oldKeysNeeded, warnings };
+}
+
+/** Null if the copy is known to be restorable and current, or if there is nothing to copy. */
 export function offSiteTrouble(view: View): OffSiteTrouble | null {
-  const copier = view.servers.find(({ name }) => name === remoteCopier(view));
-  if (copier?.report == null) return null;
-  const { name, report } = copier;
+  if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
+  const uploader = uploaderOf(view);
+  if (uploader?.report == null) {
+    return unknown('UploaderSilent', 'the server that uploads the off-site copy is not reporting');
+  }
+  const { name, report } = uploader;
   if ((report.protocol ?? 1) < PROTOCOL_OF_OFF_SITE) {
-    const because = `nothing is copied off site: the image of ${name} is of an earlier version, which cannot do that`;
+    const because = `${name} runs an earlier version that does not support off-site copies`;
     return { reason: 'ServersTooOld', because };
   }
-  const { problem = null, behindMs = null } = report.remote ?? {};
-  if (problem !== null && problem.forMs >= FAILING_AFTER_MS) {
-    const because = `${name} has copied nothing off site for ${duration(problem.forMs)}: ${problem.message}`;
-    return { reason: problem.reason, because };
+  const { remote, workers } = report;
+  if (remote === undefined) {
+    return unknown('UploaderSilent', `${name} has not started uploading the off-site copy`);
   }
-  if (behindMs === null || behindMs < BEHIND_MAX_MS) return null;
-  const because = `the copy off site is behind: ${name} has WAL that has waited for ${duration(behindMs)}`;
+  const failure = failureOf(name, remote);
+  if (failure !== null) return failure;
+  if (remote.store !== undefined) return storeTrouble(view, remote.store);
+  return workers === undefined
+    ? unknown(
+        'ServersTooOld',
+        `${name} runs an earlier version that does not verify the off-site copy`,
+      )
+    : unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`);
+}
+
+function failureOf(server: string, { problem }: RemoteReport): OffSiteTrouble | null {
+  if (problem === null || problem.forMs < FAILING_AFTER_MS) return null;
+  const because = `off-site copying on ${server} has been failing for ${duration(problem.forMs)}: ${problem.message}`;
+  return { reason: problem.reason, because };
+}
+
+function storeTrouble({ spec, situation }: View, store: StoreReport): OffSiteTrouble | null {
+  const { obstacle, restorableUntil } = store;
+  if (isStale(store)) {
+    const because = `the off-site store was last listed ${duration(store.listingAgeMs)} ago`;
+    return { reason: 'ListingStale', because };
+  }
+  if (obstacle !== null) {
+    const { reason, message } = obstacle;
+    const hint = reason === 'NoBackup' ? `. To take one, run: pgswarm backup ${spec.cluster}` : '';
+    const because = `the off-site copy cannot be restored: ${message}${hint}`;
+    return reason === 'HistoryMissing' ? unknown(reason, because) : { reason, because };
+  }
+  if (restorableUntil === null) {
+    return unknown('NotVerified', 'the off-site copy has not caught up with the primary yet');
+  }
+  const behindMs = Date.parse(situation.now) - Date.parse(restorableUntil);
+  if (behindMs < BEHIND_MAX_MS) return null;
+  const because = `the off-site copy may lack the commits of the last ${duration(behindMs)}`;
   return { reason: 'FarBehind', because };
 }
+
+/** During a handover, the previous uploader's report counts until the next one has started. */
+function uploaderOf(view: View): ServerView | undefined {
+  const assigned = view.servers.find(({ name }) => name === remoteCopier(view));
+  return [assigned, ...view.servers].find((each) => each?.report?.remote !== undefined) ?? assigned;
+}
+
+const isStale = (store: StoreReport): boolean => store.listingAgeMs > store.listingMaxAgeMs;
+
+const unknown = (reason: string, because: string): OffSiteTrouble => ({
+  reason,
+  because,
+  isUnknown: true,
+});
 
 const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);

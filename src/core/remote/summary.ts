@@ -1,0 +1,29 @@
+/** The off-site status as one line of text. */
+import { type OffSiteStatus } from './status';
+
+export function offSiteSummary(status: OffSiteStatus): string {
+  const { restorableUntil, problem, oldKeysNeeded, warnings = [] } = status;
+  const headline =
+    restorableUntil == null
+      ? 'no verified recovery point'
+      : `restorable up to ${restorableUntil.replace(/\.\d+Z$/, 'Z')}`;
+  const keys =
+    oldKeysNeeded == null
+      ? []
+      : [`the old encryption key is ${oldKeysNeeded ? 'still' : 'no longer'} needed`];
+  const problems = problem === null ? [] : [problem];
+  return [headline + details(status), ...keys, ...problems, ...warnings].join('; ');
+}
+
+function details({ server, backups, waiting }: OffSiteStatus): string {
+  if (server === null) return '';
+  const facts = [
+    ...(backups === null ? [] : [count(backups, 'backup')]),
+    ...(waiting === null || waiting === 0 ? [] : [`${count(waiting, 'file')} waiting`]),
+    `uploader ${server}`,
+  ];
+  return ` (${facts.join(', ')})`;
+}
+
+const count = (number: number, noun: string): string =>
+  `${number} ${noun}${number === 1 ? '' : 's'}`;

@@ -1,0 +1,102 @@
+/** What the operator concludes from the uploader's report. */
+import { expect } from 'chai';
+import { formatLsn } from '../../src/core/postgres/lsn';
+import { type Report } from '../../src/core/protocol';
+import { uploadContext } from '../../src/core/remote/copier';
+import { newestCovered, withSample } from '../../src/core/remote/positions';
+import { type StoreReport, type TimedPosition } from '../../src/core/remote/report';
+import { offSiteStatus, offSiteTrouble } from '../../src/core/remote/status';
+import { offSiteSummary } from '../../src/core/remote/summary';
+import { viewOf, type View } from '../../src/core/situation';
+import { running, withReport, withSpec } from '../support/world';
+
+describe('the off-site status', () => {
+  const archive = {
+    compression: 'gzip',
+    timeoutMs: 300_000,
+    remote: { secret: 'keys', volume: 'nfs' },
+  } as const;
+  const cluster = { ...running({ archive }), now: '2026-11-21T12:00:00.000Z' };
+  const COUNTS = { waiting: 0, behindMs: null, backups: 1, problem: null };
+  const viewWith = (report: Partial<Report> | null, situation = cluster): View =>
+    viewOf(withReport(situation, 'pg2', report), cluster.state!);
+  const listed = (changes: Partial<StoreReport>): Partial<Report> => ({
+    workers: [],
+    remote: {
+      ...COUNTS,
+      store: {
+        listingAgeMs: 1000,
+        listingMaxAgeMs: 360_000,
+        restorableUntil: '2026-11-21T11:59:52.900Z',
+        obstacle: null,
+        oldKeyItems: null,
+        warnings: [],
+        ...changes,
+      },
+    },
+  });
+
+  it('shows the recovery point of a current copy', () => {
+    const view = viewWith(listed({ oldKeyItems: 0 }));
+    expect(offSiteTrouble(view)).to.equal(null);
+    expect(offSiteSummary(offSiteStatus(view).offSite!)).to.equal(
+      'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed',
+    );
+  });
+
+  const unverified: Record<string, Partial<Report> | null> = {
+    UploaderSilent: null,
+    NotVerified: { workers: [], remote: { ...COUNTS, waiting: null } },
+    ListingStale: listed({ listingAgeMs: 361_000, oldKeyItems: 0 }),
+    NoBackup: listed({ restorableUntil: null, obstacle: { reason: 'NoBackup', message: 'none' } }),
+  };
+  for (const [reason, report] of Object.entries(unverified)) {
+    it(`claims nothing with reason ${reason}`, () => {
+      const view = viewWith(report);
+      expect(offSiteTrouble(view)?.reason).to.equal(reason);
+      expect(offSiteStatus(view).offSite).to.include({
+        restorableUntil: null,
+        oldKeysNeeded: null,
+      });
+    });
+  }
+
+  it('reports an old recovery point even if no file is waiting', () => {
+    const view = viewWith(listed({ restorableUntil: '2026-11-21T11:58:00.000Z' }));
+    expect(offSiteTrouble(view)?.reason).to.equal('FarBehind');
+  });
+
+  it('needs the old key until every server has the new secret', () => {
+    const remote = { ...archive.remote, secret: 'new-keys' };
+    const view = viewWith(
+      listed({ oldKeyItems: 0 }),
+      withSpec(cluster, { archive: { ...archive, remote } }),
+    );
+    expect(offSiteStatus(view).offSite?.oldKeysNeeded).to.equal(true);
+  });
+
+  it("dates the primary's position by its report, and omits a stale one", () => {
+    const after = (ms: number): TimedPosition | null => {
+      const situation = { ...withReport(cluster, 'pg1', {}), nowMs: cluster.nowMs + ms };
+      return uploadContext(viewOf(situation, cluster.state!)).primary;
+    };
+    expect([after(2000)?.at, after(4000)]).to.deep.equal(['2026-11-21T11:59:53.000Z', null]);
+  });
+
+  it('keeps the recovery point during a long outage, in bounded memory', () => {
+    const reach = { lineage: { timeline: 1, history: [] }, lsn: '0/7' };
+    let samples: readonly TimedPosition[] = [];
+    for (let second = 0; second < 1000; second += 1) {
+      const sample = { timeline: 1, lsn: formatLsn(BigInt(second)), at: String(second) };
+      samples = withSample(samples, sample, newestCovered(samples, reach));
+    }
+    expect(newestCovered(samples, reach)?.at).to.equal('7');
+    expect(samples.length).to.be.at.most(256);
+  });
+
+  it('ignores positions that a failover abandoned', () => {
+    const lineage = { timeline: 2, history: [{ timeline: 1, endLsn: '0/5' }] };
+    const samples = [{ timeline: 1, lsn: '0/6', at: 'lost' }];
+    expect(newestCovered(samples, { lineage, lsn: '0/9' })).to.equal(null);
+  });
+});
