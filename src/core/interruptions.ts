@@ -4,12 +4,10 @@
  * one event with a count, so that it leaves room for the others.
  */
 import { type Interruption } from './protocol';
-import { EVENTS_MAX, type ClusterEvent, type ClusterState } from './state';
+import { type ClusterState } from './state';
 
 /** A server remembers so many. */
 export const INTERRUPTIONS_MAX = 5;
-/** The same within this time is the same event. */
-const TOGETHER_MS = 60 * 60_000;
 
 /** Those that the history does not have yet, oldest first. */
 export function newInterruptions(
@@ -19,39 +17,4 @@ export function newInterruptions(
 ): readonly Interruption[] {
   const last = reported.findIndex(({ id }) => id === known[server]);
   return reported.slice(last + 1);
-}
-
-/** The record with these in its history. `base`: what every event says of its time and its spec. */
-export function interruptionsNoted(
-  state: ClusterState,
-  server: string,
-  found: readonly Interruption[],
-  base: Omit<ClusterEvent, 'term' | 'message'>,
-): ClusterState {
-  const id = found.at(-1)?.id;
-  if (id === undefined) return state;
-  const messages = found.map(({ message }) => `PostgreSQL on ${server} ${message}`);
-  const events = messages.reduce((all, message) => withOneMore(all, message), state.events);
-  return {
-    ...state,
-    interruptions: { ...state.interruptions, [server]: id },
-    events: events.slice(-EVENTS_MAX),
-  };
-
-  function withOneMore(all: readonly ClusterEvent[], message: string): readonly ClusterEvent[] {
-    const last = all.at(-1);
-    const event = { ...base, term: state.term, message };
-    const repeated = last === undefined ? null : repetition(last, event);
-    return repeated === null ? [...all, event] : [...all.slice(0, -1), repeated];
-  }
-}
-
-const COUNTED = / \((\d+) times since (\S+)\)$/;
-
-/** The event that stands for both; null when they are not the same. */
-function repetition(last: ClusterEvent, next: ClusterEvent): ClusterEvent | null {
-  const [, times = '1', sinceAt = last.at] = COUNTED.exec(last.message) ?? [];
-  const isSame = last.rule === next.rule && last.message.replace(COUNTED, '') === next.message;
-  if (!isSame || Date.parse(next.at) - Date.parse(last.at) > TOGETHER_MS) return null;
-  return { ...next, message: `${next.message} (${Number(times) + 1} times since ${sinceAt})` };
 }

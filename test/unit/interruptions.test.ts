@@ -1,11 +1,8 @@
 import { expect } from 'chai';
-import {
-  interruptionsNoted,
-  newInterruptions,
-  INTERRUPTIONS_MAX,
-} from '../../src/core/interruptions';
+import { newInterruptions, INTERRUPTIONS_MAX } from '../../src/core/interruptions';
 import { type Interruption } from '../../src/core/protocol';
 import { EVENTS_MAX, initialState, type ClusterState } from '../../src/core/state';
+import { interruptionsNoted } from '../../src/core/transitions/interruptions';
 
 const stop = (id: string, message = 'was stopped'): Interruption => ({
   ...{ id, message, reason: 'LeaseEnded' },

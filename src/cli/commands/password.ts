@@ -9,6 +9,7 @@ import { loadCluster, type Known } from '../cluster';
 import { DONE, refusal, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { fileWish } from '../record';
+import { passwordRotated, previousPasswordRevoked } from '../../core/transitions/credentials';
 
 export interface PasswordOptions {
   readonly rotate?: boolean;
@@ -61,13 +62,11 @@ interface Wanted {
 }
 
 function rotated(state: ClusterState, { cluster, role }: Wanted): ClusterState {
-  const { number = 0, isOverlapping = false } = state.logins?.[role] ?? {};
-  if (isOverlapping) {
+  if (state.logins?.[role]?.isOverlapping === true) {
     const sentence = `Two passwords of ${role} work already. First: pgswarm password ${cluster} ${role} --finish`;
     throw refusal('PasswordsOverlap', sentence);
   }
-  const login = { number: number + 1, isOverlapping: true };
-  return { ...state, logins: { ...state.logins, [role]: login } };
+  return passwordRotated(state, role);
 }
 
 function finished(state: ClusterState, { cluster, role }: Wanted): ClusterState {
@@ -76,8 +75,7 @@ function finished(state: ClusterState, { cluster, role }: Wanted): ClusterState 
     const sentence = `The password of ${role} was not changed yet. First: pgswarm password ${cluster} ${role} --rotate`;
     throw refusal('NothingToFinish', sentence);
   }
-  if (!login.isOverlapping) return state;
-  return { ...state, logins: { ...state.logins, [role]: { ...login, isOverlapping: false } } };
+  return previousPasswordRevoked(state, role);
 }
 
 function requireRole({ view: { spec } }: Known, role: string): void {

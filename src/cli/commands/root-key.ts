@@ -11,7 +11,7 @@ import {
   withOnlyRootKey,
   type ServiceSpec,
 } from '../../core/installation/service-spec';
-import { type Logins } from '../../core/postgres/logins';
+import { allPreviousPasswordsRevoked } from '../../core/transitions/credentials';
 import { keyObstacle } from '../../core/servers/key-rotation';
 import { clusterNames, loadCluster } from '../cluster';
 import { DONE, refusal, type ExitCode } from '../exit';
@@ -172,11 +172,6 @@ async function endFormerLogins(ports: CliPorts, cluster: string): Promise<void> 
   await fileWish(ports, cluster, {
     verb: 'root-key',
     message: `${ports.user} wants only the new root key`,
-    grant: (state) => {
-      const logins = Object.entries(state.logins ?? {});
-      if (!logins.some(([, { isOverlapping }]) => isOverlapping)) return state;
-      const ended = logins.map(([role, login]) => [role, { ...login, isOverlapping: false }]);
-      return { ...state, logins: Object.fromEntries(ended) as Logins };
-    },
+    grant: allPreviousPasswordsRevoked,
   });
 }

@@ -1,5 +1,5 @@
 /** `pgswarm upgrade CLUSTER`: gives a cluster's servers the operator's image, one after the other. */
-import { isSameImage, recordedImage, withImage } from '../../core/swarm/image';
+import { isSameImage, recordedImage } from '../../core/swarm/image';
 import { driftOfPrimary, isDrifted } from '../../core/swarm/drift';
 import { type View } from '../../core/situation';
 import { isServing } from '../../core/status';
@@ -9,6 +9,7 @@ import { type CliPorts } from '../ports';
 import { requireItsPostgres } from '../image-version';
 import { fileWish } from '../record';
 import { createPatience, goesOn, refusedCondition, waitFor } from '../wait';
+import { withImage } from '../../core/transitions/maintenance';
 
 export interface UpgradeServersOptions {
   /** Absent: the operator's. */

@@ -3,9 +3,10 @@
  * recorded what the servers run, and changed when a person says so, or in the spec's window. How it
  * gets to the servers then, one after the other, is decided by the rules of their services.
  */
-import { isInWindow, isSameImage, runningImage, withImage } from '../swarm/image';
+import { isInWindow, isSameImage, runningImage } from '../swarm/image';
 import { type View } from '../situation';
 import { recorded, rule, type Rule } from './rule';
+import { withImage } from '../transitions/maintenance';
 
 /** A record of an earlier version does not say it. */
 function unrecordedImage({ state, swarm }: View): string | null {

@@ -3,9 +3,8 @@
  * beside the present ones, all use them from one moment on, and the others are taken away when a person says so.
  */
 import { type SecretSeen } from '../observation';
-import { type Logins } from '../postgres/logins';
 import { type View } from '../situation';
-import { type ClusterState } from '../state';
+import { keyRotated, keyRotationFinished } from '../transitions/credentials';
 import { isEndpointDrifted } from './endpoints';
 import { recorded, rule, type Rule } from './rule';
 import { isToBeUsed, missingAnywhere, keyObstacle } from '../servers/key-rotation';
@@ -23,24 +22,17 @@ const isOver = ({ state, situation: { fingerprints } }: View): boolean =>
   fingerprints?.control === state.key;
 
 /** Every password that pgswarm has given is given anew; those of people and of secrets stay. */
-function loginsAnew({ spec, state, primary }: View): Logins {
+function rolesToRotate({ spec, primary }: View): readonly string[] {
   const { isPasswordChanged = false, declared } = primary?.report ?? {};
   const changed = declared?.passwordsChanged ?? [];
   const { owner } = spec.postgres;
-  const roles = [
+  return [
     ...(isPasswordChanged ? [] : [owner]),
     ...(spec.roles ?? [])
       .filter(({ password, passwordSecret }) => password !== 'none' && passwordSecret === undefined)
       .map(({ name }) => name),
   ].filter((role) => !changed.includes(role));
-  const anew = roles.map((role) => {
-    const number = (state.logins?.[role]?.number ?? 0) + 1;
-    return [role, { number, isOverlapping: true }] as const;
-  });
-  return { ...state.logins, ...Object.fromEntries(anew) };
 }
-
-const withoutKey = ({ key: _, ...state }: ClusterState): ClusterState => state;
 
 const KEY_SECRET = /^pgswarm\.[^.]+\.(control|replication|owner|endpoint|next)\.[^.]+$/;
 
@@ -78,24 +70,22 @@ export const keyRules: readonly Rule[] = [
     because: (obstacle) => `the next root key is not used yet: ${obstacle}`,
     condition: { type: 'UpToDate', reason: 'KeysWait' },
   }),
-  rule<true>({
+  rule<string>({
     id: 'keys-use',
     section: 'keys',
     about:
       'Every server has the next keys, too: from now on they are used, and clients get new passwords.',
-    when: (view) => (isToBeUsed(view) && keyObstacle(view) === null ? true : null),
+    when: (view) =>
+      isToBeUsed(view) && keyObstacle(view) === null
+        ? (view.situation.fingerprints?.next ?? null)
+        : null,
     because: () => 'every server has the keys of the next root key',
-    steps: (_, view) => {
-      const { next: key } = view.situation.fingerprints ?? {};
-      return recorded(
-        { ...view.state, ...(key === undefined ? {} : { key }), logins: loginsAnew(view) },
-        {
-          summary: 'use the next keys',
-          message:
-            'the keys of the next root key are used, and every login has a new password; the one from before still works',
-        },
-      );
-    },
+    steps: (key, view) =>
+      recorded(keyRotated(view.state, key, rolesToRotate(view)), {
+        summary: 'use the next keys',
+        message:
+          'the keys of the next root key are used, and every login has a new password; the one from before still works',
+      }),
   }),
   rule<true>({
     id: 'keys-over',
@@ -105,7 +95,7 @@ export const keyRules: readonly Rule[] = [
       isOver(view) && missingAnywhere(view) === null && !isEndpointDrifted(view) ? true : null,
     because: () => 'no server has the keys from before any more',
     steps: (_, { state }) =>
-      recorded(withoutKey(state), {
+      recorded(keyRotationFinished(state), {
         summary: 'end the change of keys',
         message: 'the root key was changed: no server has the keys from before any more',
       }),

@@ -1,13 +1,14 @@
 /** What is found out after a change of role, and must outlive the leader that saw it. */
 import { type Divergence, type Interruption } from '../protocol';
 import { sourceText } from '../history';
-import { interruptionsNoted, newInterruptions } from '../interruptions';
+import { newInterruptions } from '../interruptions';
 import { confirmedTooMuch } from '../replication/lost-changes';
 import { formatSize } from '../spec/quantities';
 import { type ClusterState } from '../state';
 import { lossMeasured, timelineRecorded } from '../transitions/roles';
 import { type ServerView, type View } from '../situation';
 import { recorded, rule, type Rule } from './rule';
+import { interruptionsNoted } from '../transitions/interruptions';
 
 interface Interrupted {
   readonly server: string;

@@ -1,6 +1,7 @@
 /** The data of all servers has gone over to the new primary's folder. */
 import { fillingId, hasTaken, holderOf } from '../shared-storage/shared-storage';
 import { recorded, rule, type Rule } from './rule';
+import { sharedDataMoved } from '../transitions/roles';
 
 export const sharedStorageRules: readonly Rule[] = [
   rule<string>({
@@ -12,12 +13,9 @@ export const sharedStorageRules: readonly Rule[] = [
     because: (primary, { state }) =>
       `${primary} has copied the data from the folder of ${holderOf(state) ?? ''}`,
     steps: (primary, { state }) =>
-      recorded(
-        { ...state, volumes: { [primary]: { volumeId: fillingId(state, primary) } } },
-        {
-          summary: `start ${primary} on its copy`,
-          message: `the data is in the folder of ${primary} now`,
-        },
-      ),
+      recorded(sharedDataMoved(state, primary, fillingId(state, primary)), {
+        summary: `start ${primary} on its copy`,
+        message: `the data is in the folder of ${primary} now`,
+      }),
   }),
 ];

@@ -34,12 +34,6 @@ export function imageOf(service: ServiceSeen | undefined): string | null {
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? null;
 }
 
-export const withImage = (state: ClusterState, image: string): ClusterState => ({
-  ...state,
-  image,
-  imageEpoch: state.leaderEpoch,
-});
-
 /** A name that a registry has answered with a digest is still the image that was asked for. */
 export const isSameImage = (a: string, b: string): boolean =>
   a === b || a.startsWith(`${b}@sha256:`) || b.startsWith(`${a}@sha256:`);

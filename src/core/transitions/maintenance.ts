@@ -102,3 +102,9 @@ export function archiveResumed(state: ClusterState, servers: readonly string[]):
   if (left.length === pauses.length) return state;
   return { ...state, archivePauses: Object.fromEntries(left) };
 }
+
+export const withImage = (state: ClusterState, image: string): ClusterState => ({
+  ...state,
+  image,
+  imageEpoch: state.leaderEpoch,
+});

@@ -73,6 +73,15 @@ export function volumeRecorded(state: ClusterState, tag: VolumeTag): ClusterStat
   };
 }
 
+/** On shared storage, only the folder of this server holds current data from now on. */
+export function sharedDataMoved(
+  state: ClusterState,
+  server: string,
+  volumeId: string,
+): ClusterState {
+  return { ...state, volumes: { [server]: { volumeId } } };
+}
+
 /** A person has said that the data of this server is gone: it may be cloned again. */
 export function volumeForgotten(state: ClusterState, server: string): ClusterState {
   const { [server]: _, ...volumes } = state.volumes;
