@@ -86,13 +86,18 @@ groups:
       # For a day: longer than anybody sleeps.
       - alert: PgswarmDataLost
         expr: |
-          max by (cluster) (pgswarm_cluster_last_change_lost_bytes) > 0
-          and on (cluster)
-          time() - max by (cluster) (pgswarm_cluster_last_change_timestamp_seconds) < 86400
+          time() - max by (cluster, loss) (pgswarm_cluster_last_loss_timestamp_seconds{loss="unknown"}) < 86400
+          or on (cluster) (
+            max by (cluster) (pgswarm_cluster_last_change_lost_bytes) > 0
+            and on (cluster)
+            time() - max by (cluster) (pgswarm_cluster_last_change_timestamp_seconds) < 86400
+          )
+          or on (cluster)
+          time() - max by (cluster, loss) (pgswarm_cluster_last_loss_timestamp_seconds{loss="measured"}) < 86400
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.cluster }}: the last change of primary has lost {{ $value | humanize1024 }}B of WAL'
+          summary: '{{ $labels.cluster }}: {{ if eq $labels.loss "unknown" }}loss unknown after a failover{{ else if $labels.loss }}a recent failover lost data{{ else }}the last change of primary has lost {{ $value | humanize1024 }}B of WAL{{ end }}'
           runbook_url: docs/runbooks/DataLost.md
 
       - alert: PgswarmLeaseLost

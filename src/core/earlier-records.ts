@@ -8,6 +8,7 @@ import { withinSizeLimit } from './record-size';
 import { type Spec, type SpecRecord } from './spec/spec';
 import { initialState, type ClusterState, type RoleChange } from './state';
 import { withoutStoredContract, withStoredContract } from './stored-contract';
+import { withLosses } from './transitions/losses';
 
 /** The version that writes a code writes it always; a change without one may be of either. */
 function withCause(change: RoleChange): RoleChange {
@@ -23,13 +24,32 @@ const withCalledOff = (result: BackupResult): BackupResult =>
     ? { ...result, isCalledOff: true }
     : result;
 
+/**
+ * Versions before 0.3.0 stored zero for an unknown loss, kept no proof, and did not update
+ * `lastChange` when they measured a loss.
+ */
+function withLossVerdict(state: ClusterState): ClusterState {
+  const { lastChange, losses, events, change } = state;
+  if (lastChange?.kind !== 'failover' || lastChange.from === null) return state;
+  if (lastChange.terms !== undefined) return withLosses(state, losses);
+  const { from: server, at, lostBytes } = lastChange;
+  const finished = events.findLast((event) => event.rule === 'promotion-finish' && event.at === at);
+  const term = (finished?.term ?? state.term - Number(change?.phase === 'promoting')) - 1;
+  const isListed = losses.some((loss) => loss.term === term && loss.server === server);
+  const unknown = { term, server, at, estimatedBytes: lostBytes || null, measured: null };
+  return withLosses(
+    { ...state, lastChange: { ...lastChange, terms: [term] } },
+    isListed ? losses : [...losses, unknown],
+  );
+}
+
 /** A record that an earlier version has written, with what it did not know yet. */
 function upgradedState(record: ClusterState): ClusterState {
   const { cluster, uid, leaderEpoch } = record;
   const state = { ...initialState(cluster, uid, leaderEpoch), ...withoutStoredContract(record) };
   const { change, lastBackup } = state;
   return {
-    ...state,
+    ...withLossVerdict(state),
     change: change === null ? null : withCause(change),
     lastBackup: lastBackup === null ? null : withCalledOff(lastBackup),
   };

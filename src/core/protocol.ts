@@ -120,6 +120,8 @@ export interface Report {
   readonly logical?: LogicalReport;
   /** What this server's WAL held that the new primary's has not, measured when it rejoined. */
   readonly divergence: Divergence | null;
+  /** It was primary in this term, and has verified that the new primary has all of its commits. */
+  readonly losslessTerm?: number;
   /**
    * From here on it has replayed WAL that its upstream never wrote, whatever its position says. Absent:
    * nothing is known of it.

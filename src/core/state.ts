@@ -84,6 +84,8 @@ export interface ClusterState {
   readonly lastRestore: RestoreResult | null;
   /** Terms that ended when a restore was accepted, newest last; absent: none is known. */
   readonly restoredTerms?: readonly number[];
+  /** Terms that ended in a failover covered by synchronous replication; at most LOSSES_MAX. */
+  readonly synchronousTerms?: readonly number[];
   /** Newest last, at most LOSSES_MAX. */
   readonly losses: readonly Loss[];
   /** +1 at every change that is begun; part of its id. */
@@ -185,7 +187,10 @@ export interface ScheduleState {
   readonly last: { readonly dueAt: string; readonly at: string } | null;
 }
 
-/** An entry of the loss ledger: first an estimate, exact when the old primary has rejoined. */
+/**
+ * A known or possible data loss. It is unknown while `measured` is null. When the old primary
+ * rejoins, the entry is completed, or removed if no commit is missing.
+ */
 export interface Loss {
   /** The term that ended with it. */
   readonly term: number;
@@ -196,6 +201,8 @@ export interface Loss {
   readonly measured: Divergence | null;
   /** A person has given it up, by accepting a restore; absent: a failover has lost it. */
   readonly isGivenUp?: true;
+  /** These commits were never confirmed by the synchronous standbys. */
+  readonly isUnacknowledged?: true;
   /** By oid, subscriptions whose changes may be among it; absent: none. */
   readonly subscriptions?: readonly number[];
 }
@@ -236,7 +243,14 @@ export interface RoleChange {
   readonly shutdownLsn: Lsn | null;
   /** The new primary may lack commits that were acknowledged; absent: it has them, or it is not known. */
   readonly isUnguarded?: true;
+  /** The term whose loss was assessed when the new primary was chosen; absent before 0.3.0. */
+  readonly assessedTerm?: number;
+  /** Terms ended by earlier promotions that this failover interrupted. */
+  readonly earlierTerms?: readonly number[];
 }
+
+/** `none` is proven: the new primary has every acknowledged commit. */
+export type LossVerdict = 'none' | 'unknown' | 'measured';
 
 export interface Refusal {
   readonly generation: number;
@@ -259,7 +273,12 @@ export interface LastChange {
   readonly endsAt?: Lsn;
   /** As of the change. */
   readonly isUnguarded?: true;
+  /** Only a lower bound while `loss` is `unknown`. */
   readonly lostBytes: number;
+  /** Set for failovers since 0.3.0. */
+  readonly loss?: LossVerdict;
+  /** The terms that a failover ended: more than one if a chosen standby failed during promotion. */
+  readonly terms?: readonly number[];
   readonly at: string;
 }
 

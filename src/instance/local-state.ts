@@ -340,7 +340,7 @@ export class LocalState {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
     const { isPasswordChanged, interruptions, awaited } = this.#values;
-    const { strayLsn, reclonedFor } = this.#values.marks;
+    const { strayLsn, reclonedFor, losslessTerm } = this.#values.marks;
     const { through } = this.#values.upstream ?? {};
     const obeys =
       assignment === null
@@ -373,6 +373,7 @@ export class LocalState {
       ...(isPasswordChanged === null ? {} : { isPasswordChanged }),
       ...(postgres.state === 'primary' ? { ...this.#declared(), ...this.#logical() } : {}),
       divergence,
+      ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),
       ...(contents === null ? {} : { contents }),
       ...(awaited === null ? {} : { subscribersAwait: awaited }),

@@ -31,6 +31,7 @@ export function kindOf({ rule }) {
  */
 export function timeline({ events, losses }, nowMs) {
   const shown = events.slice(-SHOWN_MAX);
+  const unknown = losses.filter(({ measured }) => measured === null).length;
   return h(
     'section',
     { class: 'panel', 'aria-labelledby': 'events-title' },
@@ -41,6 +42,7 @@ export function timeline({ events, losses }, nowMs) {
         { class: 'note no' },
         icon('warn'),
         `${count(losses.length, 'failover')} in the loss ledger`,
+        unknown > 0 && `; loss unknown for ${unknown}`,
       ),
     events.length === 0
       ? h('p', { class: 'empty' }, 'Nothing has happened yet.')

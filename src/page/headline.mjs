@@ -60,13 +60,20 @@ const fact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value)
  * @param {number} nowMs
  */
 function changeText(change, nowMs) {
-  const { kind, from, to, writeGapMs, areCommitsWaiting, lostBytes, at } = change;
+  const { kind, from, to, writeGapMs, areCommitsWaiting, at } = change;
   const servers = from === null || from === to ? to : `${from} → ${to}`;
   const words = [`${kind} ${servers}`];
   if (writeGapMs !== null) words.push(`${gap(writeGapMs)} without writes`);
   if (areCommitsWaiting) words.push('commits wait for a standby still');
-  if (kind === 'failover') words.push(lostBytes === 0 ? 'nothing lost' : `${size(lostBytes)} lost`);
+  if (kind === 'failover') words.push(lossText(change));
   return h('span', {}, `${words.join(', ')}, `, time(at, age(at, nowMs)));
+}
+
+/** @param {import('../core/state').LastChange} failover */
+function lossText({ loss, lostBytes }) {
+  if (loss === 'none') return 'nothing lost';
+  if (loss === 'measured') return `${size(lostBytes)} lost`;
+  return lostBytes === 0 ? 'loss unknown' : `loss unknown (at least ${size(lostBytes)})`;
 }
 
 /**

@@ -154,6 +154,18 @@ const rows: readonly Row[] = [
     says: 'orders: the last change of primary has lost 2MiB of WAL',
     world: lost(2 * MEGABYTE),
   },
+  {
+    alert: 'PgswarmDataLost',
+    name: 'when the loss is unknown',
+    says: 'orders: loss unknown after a failover',
+    world: { ...lost(5), ...cluster('last_loss_timestamp_seconds', '0x40', ', loss="unknown"') },
+  },
+  {
+    alert: 'PgswarmDataLost',
+    name: 'after a later change that lost nothing',
+    says: 'orders: a recent failover lost data',
+    world: { ...lost(0), ...cluster('last_loss_timestamp_seconds', '0x40', ', loss="measured"') },
+  },
   { alert: 'PgswarmDataLost', says: null, name: 'when nothing was', world: lost(0) },
   { alert: 'PgswarmDataLost', says: null, name: 'two days later', world: lost(5, -2 * DAY) },
   {

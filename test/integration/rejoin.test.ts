@@ -117,6 +117,7 @@ describe('the way back of an old primary', function () {
       await crash(old);
       await promote(next);
       await comesBack(old, 'start as is, crashed');
+      expect(leader.last(old)?.losslessTerm).to.equal(termOf(old));
       expect(divergenceOf(old)).to.equal(null);
       expect(actionsOf(old)).to.deep.equal(['compare', 'start-standby']);
       beganAtMs = performance.now();
@@ -131,6 +132,7 @@ describe('the way back of an old primary', function () {
       const divergence = divergenceOf(old);
       expectLoss(old, divergence, transactions);
       expect(divergence?.term).to.equal(termOf(old));
+      expect(leader.last(old)?.losslessTerm).to.equal(undefined);
       expect(await commitsIn(old, divergence)).to.equal(transactions);
       expect(busyWordsOf(old).join('\n')).to.match(
         /^rewinding to pg[123]: its WAL goes on beyond/m,
@@ -158,6 +160,7 @@ describe('the way back of an old primary', function () {
     await comesBack(old, 'rewind, stopped in order');
     expect(actionsOf(old)).to.include('rewind');
     expect(leader.last(old)?.divergence ?? null).to.deep.equal(known);
+    expect(leader.last(old)?.losslessTerm).to.equal(termOf(old));
   });
 
   it('another standby that had received more is rewound, too', async () => {

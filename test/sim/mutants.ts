@@ -6,6 +6,7 @@ import { type Lineage } from '../../src/core/replication/timelines';
 import * as assignmentModule from '../../src/core/assignment';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
+import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/rule-out';
 import * as endingsModule from '../../src/core/memory/endings';
 import * as promiseModule from '../../src/core/failover/promise';
@@ -100,6 +101,16 @@ const believingSwarm = (): Undo =>
 const ANY_1: SynchronousSpec = { mode: 'any', number: 1, durability: 'required' };
 
 export const MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a failover is reported as lossless without proof',
+    invariant: 'S9',
+    faults: ['node cut off from all'],
+    servers: 3,
+    synchronous: null,
+    seedsMax: 20,
+    caughtBy: 2,
+    install: () => replaced(lossProofModule, { proofAtPromotion: () => 'clean-shutdown' }),
+  },
   {
     name: 'an old copy on shared storage is deleted before the new primary has its own',
     invariant: 'S8',

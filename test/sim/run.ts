@@ -17,6 +17,7 @@ import { beLate, planFaults, someTtlMs, SYNCHRONOUS, type Heal, type Planned } f
 import { installMemory, installProbe, observeDecisions } from './probe';
 import { installExchange } from './world/exchange';
 import { onSharedStorage, World, type Tracer } from './world/world';
+import { ReportedLoss } from './checkers/reported-loss';
 
 export interface RunOptions {
   /** null: by the seed. */
@@ -131,6 +132,7 @@ const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[] => [
   new Terms(),
   new Durability(world),
   new LastCopy(world),
+  new ReportedLoss(),
   new Fitness(world),
   new Paused(),
   new Freshness(),

@@ -245,11 +245,12 @@ pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 asked for: pg2 as primary, whatever is lost, by ada, 10 s ago
 synchronous: every acknowledged commit is on 1 of pg2, pg3; changing to pg2
 
-last change: failover pg2 → pg1, 4 min ago, write gap 5120 ms, 4.1 kB lost
-lost in term 2, 4 min ago: an unknown amount, pg1 has not come back
+last change: failover pg2 → pg1, 4 min ago, write gap 5120 ms, loss unknown
+  (at least 4.1 kB)
+loss unknown in term 2, 4 min ago: not verified by pg1
 lost in term 3, 4 min ago: 12 transactions, 4.1 kB (0/5A2C1B0..0/5A2D210),
   kept in diverged/3-0-5A2C1B0 on pg1
-lost in term 4, 4 min ago: about 3.9 kB, pg1 has not come back
+loss unknown in term 4, 4 min ago: at least 3.9 kB, not verified by pg1
 and 1 earlier: pgswarm status orders -o json`,
   },
   {

@@ -1401,7 +1401,7 @@ const CASES: readonly Case[] = [
     ),
     rule: 'replication-of-tables',
     because:
-      /^the subscription sales may lack changes: pg2 had confirmed them .* in the database app: ALTER SUBSCRIPTION "sales" DISABLE; TRUNCATE them first, and then: DROP SUBSCRIPTION "sales"\./,
+      /^the subscription sales may lack changes: pg2 may have confirmed .* unknown until pg2 rejoins.* in the database app: ALTER SUBSCRIPTION "sales" DISABLE; TRUNCATE them first, and then: DROP SUBSCRIPTION "sales"\./,
   },
   {
     name: 'the tables of a subscription were copied again after a loss',

@@ -786,6 +786,12 @@ describe('failover', () => {
     expect(tasks.map(({ rollCall }) => rollCall)).to.deep.equal([callId, callId, callId]);
   });
 
+  it('records an unknown loss in the write that names the new primary', () => {
+    const { losses } = afterRecord(answered).state!;
+    expect(losses).to.have.length(1);
+    expect(losses[0]).to.include({ term: 1, server: 'pg1', measured: null });
+  });
+
   it('gives the new primary its contract, its term and the override in one write', () => {
     const { state } = afterRecord(answered);
     expect(state).to.deep.include({ term: 2, primary: 'pg2' });

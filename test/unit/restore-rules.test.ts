@@ -7,7 +7,7 @@ import { type Divergence } from '../../src/core/protocol';
 import { type RestoreTask, type RestoreWish } from '../../src/core/restore/task';
 import { viewOf } from '../../src/core/situation';
 import { statusOf } from '../../src/core/status';
-import { beginFailover, lossMeasured } from '../../src/core/transitions/roles';
+import { beginFailover } from '../../src/core/transitions/roles';
 import {
   beginRestore,
   promoteRestored,
@@ -15,6 +15,7 @@ import {
   restoreRequested,
 } from '../../src/core/transitions/restore';
 import { afterRecord, stoppedReport, switchover, withReport, withState } from '../support/world';
+import { lossMeasured } from '../../src/core/transitions/losses';
 
 const { pair } = switchover();
 const state = pair.state!;

@@ -20,6 +20,7 @@ import {
   readMarks,
   readVolume,
   removeOldCopy,
+  markLossless,
 } from '../../src/instance/volume/volume';
 import { addTablespace, tablespaceOf } from '../support/tablespace-of';
 
@@ -316,6 +317,14 @@ describe('a data volume', () => {
     expect(await readMarks(volume)).to.deep.equal(NO_MARKS);
     await notePrimaryTerm(volume, 12);
     expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, primaryTerm: 12 });
+  });
+
+  it('remembers a lossless term until the server is primary again', async () => {
+    await notePrimaryTerm(volume, 12);
+    await markLossless(volume);
+    expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, losslessTerm: 12 });
+    await notePrimaryTerm(volume, 14);
+    expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, primaryTerm: 14 });
   });
 
   it('forgets a cut rewind when it is filled anew', async () => {

@@ -133,6 +133,11 @@ async function forEachLine(
   const read = (async (): Promise<void> => {
     for await (const line of createInterface({ input: child.stdout })) onLine(line);
   })();
-  await Promise.race([read, failed]);
+  const closed = new Promise((resolve) => child.on('close', resolve));
+  await Promise.race([Promise.all([read, closed]), failed]);
   signal.throwIfAborted();
+  // Truncated output must not be mistaken for the end of the WAL.
+  if (child.signalCode !== null) {
+    throw new Error(`could not read WAL: pg_waldump was terminated by ${child.signalCode}`);
+  }
 }

@@ -1,8 +1,9 @@
 /** The ledger of what failovers have lost, and restores have left behind, for people. */
 import { type Divergence } from '../../core/protocol';
-import { type Loss } from '../../core/state';
+import { type Loss, type LastChange } from '../../core/state';
 import { type Status } from '../../core/status';
 import { ago, sizeText } from './quantity-text';
+import { lossVerdict } from '../../core/failover/data-loss';
 
 /** Those before them are in `-o json`. */
 const LINES_MAX = 3;
@@ -21,12 +22,30 @@ export function ledgerLines(
 }
 
 function lossText(loss: Loss, now: Date): string {
-  const { term, server, at, estimatedBytes, measured, isGivenUp } = loss;
-  const what = isGivenUp === true ? 'given up by a restore' : 'lost';
-  const when = `${what} in term ${term}, ${ago(at, now)} ago`;
+  const { term, server, at, estimatedBytes, measured } = loss;
+  const when = `${headingOf(loss)} in term ${term}, ${ago(at, now)} ago`;
   if (measured !== null) return `${when}: ${measuredText(server, measured)}`;
-  const size = estimatedBytes === null ? 'an unknown amount' : `about ${sizeText(estimatedBytes)}`;
-  return `${when}: ${size}, ${server} has not come back`;
+  const size = estimatedBytes === null ? '' : `at least ${sizeText(estimatedBytes)}, `;
+  return `${when}: ${size}not verified by ${server}`;
+}
+
+function headingOf({ measured, isGivenUp, isUnacknowledged }: Loss): string {
+  if (isGivenUp === true) return 'given up by a restore';
+  if (isUnacknowledged === true) return 'unconfirmed commits discarded';
+  return measured === null ? 'loss unknown' : 'lost';
+}
+
+/** What a switchover or failover lost, in a few words. */
+export function lossSummary(change: LastChange): string {
+  const size = sizeText(change.lostBytes);
+  switch (lossVerdict(change)) {
+    case 'none':
+      return 'nothing lost';
+    case 'measured':
+      return `${size} lost`;
+    case 'unknown':
+      return change.lostBytes === 0 ? 'loss unknown' : `loss unknown (at least ${size})`;
+  }
 }
 
 function measuredText(server: string, loss: Divergence): string {

@@ -12,7 +12,7 @@ import {
   type Status,
   type Synchronous,
 } from '../../core/status';
-import { ledgerLines } from './ledger';
+import { ledgerLines, lossSummary } from './ledger';
 import { fold, table, type Paint, type Tone } from './output';
 import { ago, sizeText } from './quantity-text';
 
@@ -268,15 +268,12 @@ function changeText(change: LastChange, now: Date): string {
 
 /** What happened, then how long writes were away, and what was lost. */
 export function changeFacts(change: LastChange): readonly string[] {
-  const { kind, from, to, writeGapMs, areCommitsWaiting, lostBytes } = change;
+  const { kind, from, to, writeGapMs, areCommitsWaiting } = change;
   const moved = from === null ? to : `${from} → ${to}`;
   const goesOn = areCommitsWaiting === true ? ', and commits wait for a standby still' : '';
   const gap = writeGapMs === null ? [] : [`write gap ${Math.round(writeGapMs)} ms${goesOn}`];
   const isFirst = kind === 'initialised' || kind === 'adopted';
   // What is newer than the point was given up on purpose; the ledger counts it.
-  const lost =
-    isFirst || kind === 'restore'
-      ? []
-      : [lostBytes === 0 ? 'nothing lost' : `${sizeText(lostBytes)} lost`];
+  const lost = isFirst || kind === 'restore' ? [] : [lossSummary(change)];
   return [`${kind} ${moved}`, ...gap, ...lost];
 }

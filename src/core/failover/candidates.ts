@@ -118,7 +118,7 @@ function endSaidBy(postgres: NonNullable<ServerView['report']>['postgres']): Lsn
 }
 
 /** Where the WAL of an old primary ends that was stopped in order, and has said so since. */
-function endOfStopped({ state, primary }: View): Lsn | null {
+export function endOfStopped({ state, primary }: View): Lsn | null {
   const report = primary?.report;
   if (report?.postgres.state !== 'stopped' || report.restored !== null) return null;
   if (report.obeys?.rollCall !== state.change?.id) {

@@ -13,6 +13,7 @@ import {
   type Families,
   type Sample,
 } from './family';
+import { isDataLoss, lossVerdict, lostBytesOf } from '../failover/data-loss';
 
 export const clusterFamilies = {
   pgswarm_cluster_phase: gauge(
@@ -52,9 +53,19 @@ export const clusterFamilies = {
     'cluster',
     'kind',
   ),
-  pgswarm_cluster_last_change_lost_bytes: gauge('WAL lost in that change.', 'cluster', 'kind'),
+  pgswarm_cluster_last_change_lost_bytes: gauge(
+    'WAL lost in that change. While the loss is unknown: a lower bound, or absent.',
+    'cluster',
+    'kind',
+  ),
   pgswarm_cluster_losses: gauge('Entries in the loss ledger.', 'cluster'),
-  pgswarm_cluster_losses_bytes: gauge('WAL lost in all of them.', 'cluster'),
+  pgswarm_cluster_losses_bytes: gauge('WAL known to be lost in all of them.', 'cluster'),
+  pgswarm_cluster_losses_unknown: gauge('Failovers whose data loss is unknown.', 'cluster'),
+  pgswarm_cluster_last_loss_timestamp_seconds: gauge(
+    'Time of the latest failover whose data loss is `unknown` or `measured`.',
+    'cluster',
+    'loss',
+  ),
   pgswarm_cluster_backups: gauge('Backups without a problem.', 'cluster', 'method'),
   pgswarm_cluster_backups_broken: gauge('Backups in which something is wrong.', 'cluster'),
   pgswarm_cluster_backup_last_success_timestamp_seconds: gauge(
@@ -174,8 +185,22 @@ const isPrimary = ({ name, role }: ServerStatus, { primary }: Status): boolean =
   name === primary && role === 'primary';
 
 function changeSamples({ cluster, lastChange, losses }: Status): readonly ClusterSample[] {
-  const lost = losses.map(({ measured, estimatedBytes }) => measured?.bytes ?? estimatedBytes ?? 0);
+  const unknown = losses.filter(({ measured }) => measured === null);
+  const measured = losses.filter((loss) => loss.measured !== null && isDataLoss(loss));
+  const newest = (loss: string, entries: Status['losses']): readonly ClusterSample[] => {
+    const at = entries
+      .map((entry) => entry.at)
+      .toSorted()
+      .at(-1);
+    if (at === undefined) return [];
+    return sampled(
+      { cluster, loss },
+      { pgswarm_cluster_last_loss_timestamp_seconds: timestampOf(at) },
+    );
+  };
   return [
+    ...newest('unknown', unknown),
+    ...newest('measured', measured),
     ...(lastChange === null
       ? []
       : sampled(
@@ -183,14 +208,18 @@ function changeSamples({ cluster, lastChange, losses }: Status): readonly Cluste
           {
             pgswarm_cluster_last_change_timestamp_seconds: timestampOf(lastChange.at),
             pgswarm_cluster_last_change_write_gap_seconds: secondsOf(lastChange.writeGapMs),
-            pgswarm_cluster_last_change_lost_bytes: lastChange.lostBytes,
+            pgswarm_cluster_last_change_lost_bytes:
+              lastChange.lostBytes === 0 && lossVerdict(lastChange) === 'unknown'
+                ? null
+                : lastChange.lostBytes,
           },
         )),
     ...sampled(
       { cluster },
       {
         pgswarm_cluster_losses: losses.length,
-        pgswarm_cluster_losses_bytes: lost.reduce((sum, bytes) => sum + bytes, 0),
+        pgswarm_cluster_losses_bytes: lostBytesOf(losses),
+        pgswarm_cluster_losses_unknown: unknown.length,
       },
     ),
   ];

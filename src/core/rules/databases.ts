@@ -79,10 +79,14 @@ function troubleIn(
     : { reason: 'StatementRefused', sentence: `${server} refuses ${problem}` };
 }
 
-function lackingText({ name, database }: Subscription, { at, server }: Loss): string {
+function lackingText({ name, database }: Subscription, { at, server, measured }: Loss): string {
   const subscription = `SUBSCRIPTION ${quotedName(name)}`;
   const way = emptiedFirst(`DROP ${subscription}`);
-  return `the subscription ${name} may lack changes: ${server} had confirmed them to the publisher, and they were lost on ${at}. To copy its tables again, run in the database ${database}: ALTER ${subscription} DISABLE; ${way}`;
+  const cause =
+    measured === null
+      ? `${server} may have confirmed changes to the publisher that were lost on ${at}; the loss is unknown until ${server} rejoins`
+      : `${server} had confirmed them to the publisher, and they were lost on ${at}`;
+  return `the subscription ${name} may lack changes: ${cause}. To copy its tables again, run in the database ${database}: ALTER ${subscription} DISABLE; ${way}`;
 }
 
 export const databaseRules: readonly Rule[] = [

@@ -24,6 +24,9 @@ import {
   type WhyLost,
 } from '../failover/primary-failure';
 import { STRAGGLERS_MS } from '../failover/timing';
+import { lossAssessed } from '../transitions/losses';
+import { proofAtPromotion, type LossProof } from '../failover/loss-proof';
+import { confirmedTooMuch } from '../replication/lost-changes';
 
 /** Why the old primary cannot acknowledge anything any more; null while it might. */
 function whyHarmless(view: View, found: InFlight | null): string | null {
@@ -122,7 +125,9 @@ export const failoverRules: readonly Rule[] = [
         generation: view.generation,
         at: view.situation.now,
       };
-      return recorded(beginFailover(view.state, request), {
+      // This may interrupt a promotion that an earlier version began without assessing the loss.
+      const state = lossAssessed(view.state, { proof: null, at: request.at, subscriptions: [] });
+      return recorded(beginFailover(state, request), {
         summary: 'ask every server how far it is',
         message: `the primary ${view.state.primary ?? ''} is lost: ${loss.reason}; asking who can take over`,
       });
@@ -160,7 +165,12 @@ export const failoverRules: readonly Rule[] = [
       `${change.harmless ?? ''}, and ${candidate.server.name} has received up to ${candidate.receivedLsn}`,
     steps: ({ change, candidate, judgement }, view) => {
       const { name } = candidate.server;
-      const next = newPrimary(view, withEnd(change, candidate, judgement, view), name);
+      const proof = proofAtPromotion(view, candidate.receivedLsn);
+      const named = newPrimary(view, withEnd(change, candidate, judgement, proof), name);
+      const subscriptions = confirmedTooMuch({ ...view, state: named }, view.state.term, [
+        view.primary,
+      ]);
+      const next = lossAssessed(named, { proof, subscriptions, at: view.situation.now });
       return recorded(next, {
         summary: `promote ${name}`,
         message: `${change.harmless ?? ''}; ${name} has received up to ${candidate.receivedLsn} and is promoted${withoutSlots(view, name)}`,
@@ -253,8 +263,7 @@ function withEnd(
   change: RoleChange,
   { receivedLsn }: Candidate,
   { knownLsn }: Judgement,
-  { state }: View,
+  proof: LossProof | null,
 ): RoleChange {
-  const isGuaranteed = state.sync.guaranteed !== null && state.request?.acceptsLoss !== true;
-  return { ...change, shutdownLsn: receivedLsn, knownLsn: isGuaranteed ? receivedLsn : knownLsn };
+  return { ...change, shutdownLsn: receivedLsn, knownLsn: proof === null ? knownLsn : receivedLsn };
 }

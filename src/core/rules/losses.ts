@@ -4,11 +4,13 @@ import { sourceText } from '../history';
 import { newInterruptions } from '../interruptions';
 import { confirmedTooMuch } from '../replication/lost-changes';
 import { formatSize } from '../spec/quantities';
-import { type ClusterState } from '../state';
-import { lossMeasured, timelineRecorded } from '../transitions/roles';
+import { type ClusterState, type Loss } from '../state';
+import { timelineRecorded } from '../transitions/roles';
 import { type ServerView, type View } from '../situation';
 import { recorded, rule, type Rule } from './rule';
 import { interruptionsNoted } from '../transitions/interruptions';
+import { isUnacknowledged, lossDisproven, lossMeasured } from '../transitions/losses';
+import { disprovenLoss } from '../failover/loss-proof';
 
 interface Interrupted {
   readonly server: string;
@@ -27,7 +29,9 @@ function uncounted({ servers, state }: View): Found | null {
     if (divergence === null) continue;
     const isKnown = state.losses.some(
       ({ term, server: name, measured }) =>
-        measured !== null && term === divergence.term && name === server.name,
+        measured?.fromLsn === divergence.fromLsn &&
+        term === divergence.term &&
+        name === server.name,
     );
     if (!isKnown) return { server, divergence };
   }
@@ -64,6 +68,18 @@ export const lossRules: readonly Rule[] = [
         message: `${verbOf(view.state, divergence)} with term ${divergence.term}: ${inWords(divergence)}; kept on ${server.name} in ${divergence.keptIn}`,
       }),
   }),
+  rule<Loss>({
+    id: 'record-no-loss',
+    section: 'contract',
+    about: 'The old primary has rejoined and verified that the failover lost none of its commits.',
+    when: disprovenLoss,
+    because: ({ server }) => `${server} has no commit that the primary lacks`,
+    steps: (loss, { state }) =>
+      recorded(lossDisproven(state, loss), {
+        summary: `record that no commit of ${loss.server} was lost`,
+        message: `nothing lost in term ${loss.term}: ${loss.server} has no commit that the primary lacks`,
+      }),
+  }),
   rule<Interrupted>({
     id: 'note-interruption',
     section: 'contract',
@@ -96,8 +112,10 @@ function measured(view: View, server: ServerView, divergence: Divergence): Clust
   return lossMeasured(state, server.name, divergence, situation.now, subscriptions);
 }
 
-const verbOf = ({ restoredTerms = [] }: ClusterState, { term }: Divergence): string =>
-  restoredTerms.includes(term) ? 'given up by a restore' : 'lost';
+function verbOf(state: ClusterState, { term }: Divergence): string {
+  if (state.restoredTerms?.includes(term) === true) return 'given up by a restore';
+  return isUnacknowledged(state, term) ? 'unconfirmed commits discarded' : 'lost';
+}
 
 const inWords = ({ transactions, bytes, fromLsn, toLsn }: Divergence): string =>
   `${transactions} transactions, ${formatSize(bytes)} of WAL (${fromLsn} to ${toLsn})`;

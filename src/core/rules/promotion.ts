@@ -1,7 +1,5 @@
 /** The last leg of every change of role: a new primary has been named and is being promoted. */
 import { contractOfNewPrimary } from '../failover/contract';
-import { receivedBy } from '../failover/candidates';
-import { lagBytes, type Lsn } from '../postgres/lsn';
 import { type PostgresReport } from '../protocol';
 import { type ServerView, type View } from '../situation';
 import { confirmedTooMuch } from '../replication/lost-changes';
@@ -12,6 +10,7 @@ import { isToBeRelieved } from '../restarts/turn';
 import { activeOverride } from './request';
 import { recorded, rule, type Rule } from './rule';
 import { syncOfNewPrimary } from '../replication/sync-candidates';
+import { lossAssessed } from '../transitions/losses';
 
 export interface InFlight {
   readonly change: RoleChange;
@@ -76,13 +75,6 @@ function overrideFor(view: View, change: RoleChange, primary: string): Override 
 const isForRollout = (view: View, { cause }: RoleChange): boolean =>
   cause === 'turn' && activeOverride(view) === null && isToBeRelieved(view.state);
 
-/** What the old primary is known to have written and the new one had not received. */
-function lostBytes({ change, to }: InFlight): number {
-  if (change.kind === 'switchover' || change.knownLsn === null) return 0;
-  const received: Lsn | null = change.shutdownLsn ?? (to === null ? null : receivedBy(to));
-  return received === null ? 0 : lagBytes(change.knownLsn, received);
-}
-
 /** A restore stops PostgreSQL long before it is accepted, perhaps under another leader. */
 function gapOf({ kind }: RoleChange, { state, situation }: View): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;
@@ -121,16 +113,22 @@ export const promotionRules: readonly Rule[] = [
         timeline,
         writeGapMs: gapOf(change, view),
         ...(isAnswered ? {} : { areCommitsWaiting: true as const }),
-        lostBytes: lostBytes(found),
-        subscriptions: confirmedTooMuch(view, state.term - 1, [found.from, found.to]),
         at: situation.now,
       };
       const rest = isAnswered
         ? gapText(result.writeGapMs)
         : `; commits wait for ${describeSet(state.sync.wanted)}`;
-      return recorded(finishChange(state, change, result), {
+      // An earlier version may have named the primary without assessing the loss.
+      const assessed = lossAssessed(state, {
+        proof: null,
+        at: situation.now,
+        subscriptions: confirmedTooMuch(view, state.term - 1, [found.from, found.to]),
+      });
+      const next = finishChange(assessed, change, result);
+      const loss = next.lastChange?.loss === 'unknown' ? '; loss unknown' : '';
+      return recorded(next, {
         summary: `record that ${change.to ?? ''} is the primary`,
-        message: `${change.to ?? ''} is primary now, ${change.from} was before${rest}`,
+        message: `${change.to ?? ''} is primary now, ${change.from} was before${rest}${loss}`,
       });
     },
   }),

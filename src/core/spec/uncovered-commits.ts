@@ -2,7 +2,8 @@
 import { type Spec } from './spec';
 
 /** PostgreSQL takes a yes or a no for it, too (manual: "synchronous_commit"). */
-const LOCAL: readonly string[] = ['off', 'false', 'no', '0', 'local'];
+const OFF: readonly string[] = ['off', 'false', 'no', '0'];
+const LOCAL: readonly string[] = [...OFF, 'local'];
 
 /** What such commits wait for instead; null: standbys have them on disk. */
 export function uncoveredBy(value: string): string | null {
@@ -14,14 +15,20 @@ export function uncoveredBy(value: string): string | null {
 }
 
 /** As in `commits of the role reports`; empty: all are covered. */
-export function uncoveredCommits({
-  postgres,
-  roles = [],
-  databases = [],
-}: Spec): readonly string[] {
+export const uncoveredCommits = (spec: Spec): readonly string[] =>
+  sessionsWith(spec, (value) => uncoveredBy(value) !== null);
+
+/** Whether some commits are acknowledged before they reach the primary's own disk. */
+export const hasUnflushedCommits = (spec: Spec): boolean =>
+  sessionsWith(spec, (value) => OFF.includes(value.trim().toLowerCase())).length > 0;
+
+function sessionsWith(
+  { postgres, roles = [], databases = [] }: Spec,
+  matches: (value: string) => boolean,
+): readonly string[] {
   const isUncovered = (settings: Readonly<Record<string, string>> = {}): boolean =>
     Object.entries(settings).some(
-      ([name, value]) => name.toLowerCase() === 'synchronous_commit' && uncoveredBy(value) !== null,
+      ([name, value]) => name.toLowerCase() === 'synchronous_commit' && matches(value),
     );
   return [
     ...(isUncovered(postgres.parameters) ? ['sessions that do not set it themselves'] : []),

@@ -1,21 +1,20 @@
 /**
  * Every way in which the state record changes is in this folder. Rules decide when; these functions
- * say what the record becomes. Here: terms and roles, with their history, volumes, losses, and the
+ * say what the record becomes. Here: terms and roles, with their history, volumes, and the
  * synchronous set.
  */
-import { type Contract, type Divergence, type VolumeTag } from '../protocol';
+import { type Contract, type VolumeTag } from '../protocol';
 import {
   EVENTS_MAX,
-  LOSSES_MAX,
   type ClusterEvent,
   type ClusterState,
-  type Loss,
   type Override,
   type PromotionRequest,
   type RoleChange,
   type SyncState,
 } from '../state';
 import { truncate } from '../truncate';
+import { lossInTerms } from '../failover/data-loss';
 
 /** Appends to the history, which is bounded. */
 export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>): ClusterState {
@@ -124,6 +123,12 @@ export function stopOldPrimary(state: ClusterState, change: RoleChange): Cluster
   return { ...state, change: { ...change, phase: 'stopping' } };
 }
 
+/** The terms that the promotion in progress has ended. */
+const endedTerms = ({ change, term }: ClusterState): readonly number[] => [
+  ...(change?.earlierTerms ?? []),
+  term - 1,
+];
+
 /** Nobody knows yet who will be primary; from now on the old one gets no lease any more. */
 export function beginFailover(
   state: ClusterState,
@@ -134,7 +139,9 @@ export function beginFailover(
 ): ClusterState {
   if (state.primary === null) throw new Error('a failover needs a primary that is gone');
   const { at: startedAt, ...rest } = request;
+  const isInterrupting = state.change?.phase === 'promoting';
   const change = changeOf(state, {
+    ...(isInterrupting ? { earlierTerms: endedTerms(state) } : {}),
     kind: 'failover',
     from: state.primary,
     to: null,
@@ -229,24 +236,31 @@ export function finishChange(
     readonly timeline: number;
     readonly writeGapMs: number | null;
     readonly areCommitsWaiting?: true;
-    readonly lostBytes: number;
-    /** By oid, those that may have lost changes with it. */
-    readonly subscriptions?: readonly number[];
     readonly at: string;
   },
 ): ClusterState {
   const { from, kind, shutdownLsn, isUnguarded } = change;
-  const { timeline, subscriptions: _, ...rest } = result;
+  const { timeline, ...rest } = result;
   const end = kind === 'switchover' && shutdownLsn !== null ? { endsAt: shutdownLsn } : {};
   const to = change.to ?? from;
+  const terms = endedTerms(state);
+  const loss =
+    kind === 'failover' ? { terms, ...lossInTerms(state.losses, terms) } : { lostBytes: 0 };
   return {
     ...state,
     timeline,
     change: null,
     refusal: null,
     request: state.request?.to === to ? null : state.request,
-    lastChange: { kind, from, to, ...rest, ...end, ...(isUnguarded ? { isUnguarded } : {}) },
-    losses: kind === 'failover' ? withLoss(state, change, result) : state.losses,
+    lastChange: {
+      kind,
+      from,
+      to,
+      ...rest,
+      ...loss,
+      ...end,
+      ...(isUnguarded ? { isUnguarded } : {}),
+    },
   };
 }
 
@@ -255,55 +269,6 @@ export function commitsAnswered(state: ClusterState, writeGapMs: number | null):
   if (state.lastChange === null) return state;
   const { areCommitsWaiting: _, ...last } = state.lastChange;
   return { ...state, lastChange: { ...last, writeGapMs } };
-}
-
-/** An estimate, until the old primary has come back and counted. */
-function withLoss(
-  { losses, term }: ClusterState,
-  { from }: RoleChange,
-  {
-    lostBytes,
-    at,
-    subscriptions = [],
-  }: Pick<Parameters<typeof finishChange>[2], 'lostBytes' | 'at' | 'subscriptions'>,
-): readonly Loss[] {
-  if (lostBytes === 0) return losses;
-  const loss: Loss = {
-    term: term - 1,
-    server: from,
-    at,
-    estimatedBytes: lostBytes,
-    measured: null,
-    ...(subscriptions.length === 0 ? {} : { subscriptions }),
-  };
-  return [...losses, loss].slice(-LOSSES_MAX);
-}
-
-/**
- * What an old primary has found in its WAL that the new one has not; known once by term and server.
- * `subscriptions`: those of the primary, by oid, that may have lost changes with it.
- */
-export function lossMeasured(
-  state: ClusterState,
-  server: string,
-  measured: Divergence,
-  at: string,
-  subscriptions: readonly number[] = [],
-): ClusterState {
-  const isSame = (loss: Loss): boolean => loss.term === measured.term && loss.server === server;
-  const known: Loss = state.losses.find(isSame) ?? {
-    ...{ term: measured.term, server, at, estimatedBytes: null, measured },
-  };
-  const { subscriptions: lacking = subscriptions, ...entry } = known;
-  const isLost = measured.transactions > 0 && lacking.length > 0;
-  const loss: Loss = {
-    ...entry,
-    measured,
-    ...(isLost ? { subscriptions: lacking } : {}),
-    ...(state.restoredTerms?.includes(measured.term) === true ? { isGivenUp: true } : {}),
-  };
-  const others = state.losses.filter((each) => !isSame(each));
-  return { ...state, losses: [...others, loss].slice(-LOSSES_MAX) };
 }
 
 export function contractRecorded(state: ClusterState, contract: Contract | null): ClusterState {

@@ -27,6 +27,7 @@ import { isFreshCopy } from '../postgres/data-directory';
 import { dataDirectory, markStray, readMarks } from '../volume/volume';
 import { afterComparison, rejoinOf, type Standing } from './ladder';
 import { strayBefore, type Followed } from './stray';
+import { noteLossless } from './lossless';
 
 /** The WAL of this server, which is stopped. */
 export interface OwnWal extends Lineage, Pick<WalSource, 'walDirectory'> {
@@ -74,7 +75,7 @@ export async function standingTo(
   if (fork === 'endless') refuseAhead(own, seen, upstream);
   else if (await goesBeyond(performer, own, fork, signal)) {
     return { kind: 'diverged', fork };
-  }
+  } else await noteLossless(performer);
   const segment = MISSING_SEGMENT.exec(suspicion ?? '')?.[1];
   if (segment === undefined || (await hasSegment(upstream, secrets.replication, segment))) {
     return { kind: 'aligned' };

@@ -3,6 +3,7 @@ import { type Fork } from '../../core/replication/timelines';
 import { type Using } from '../performer';
 import { readOwnWal, walSource } from './compare';
 import { keepDivergedWal } from './kept-wal';
+import { noteLossless } from './lossless';
 
 /** Returns when all of it is durable; nothing may be overwritten before. */
 export async function putAside(
@@ -20,7 +21,8 @@ export async function putAside(
     term: termOf(performer),
     now: new Date(),
   });
-  if (divergence !== null) state.set({ divergence });
+  if (divergence === null) await noteLossless(performer);
+  else state.set({ divergence });
 }
 
 /** A standby has its WAL from the primary of the term before; a former primary wrote it itself. */

@@ -8,7 +8,13 @@ import { type Upstream } from '../../core/protocol';
 import { hasStandbySignal } from '../postgres/data-directory';
 import { type Action } from '../next-action/action';
 import { type Using } from '../performer';
-import { abandonFilling, commitRecloning, dataDirectory, readMarks } from '../volume/volume';
+import {
+  abandonFilling,
+  commitRecloning,
+  dataDirectory,
+  readMarks,
+  forgetPrimaryTerm,
+} from '../volume/volume';
 import { standingTo } from './compare';
 import { type Standing } from './ladder';
 import { putAside } from './put-aside';
@@ -46,7 +52,10 @@ export async function reclone(
   await refuseSecondOldCopy(performer);
   await requireRoomToReclone(performer, upstream);
   try {
-    const commit = async (): Promise<void> => await commitRecloning(dataVolume, requestId ?? null);
+    const commit = async (): Promise<void> => {
+      await forgetPrimaryTerm(dataVolume);
+      await commitRecloning(dataVolume, requestId ?? null);
+    };
     await copy({ from: upstream, because, commit });
   } catch (error) {
     await abandonFilling(dataVolume);

@@ -10,6 +10,7 @@
  *     rewinding      pg_rewind is at work in pgdata, or was when it was killed
  *     stray          pgdata has replayed WAL that its upstream never wrote: from which position on
  *     primary-term   the last term in which this server was primary
+ *     lossless-term  the same, renamed once the new primary is known to have all its commits
  *     diverged       WAL that was put aside before it would have been lost
  *     restore.json   a restore in place, with its directories: see core/restore/in-place.ts
  *     reserve        takes room, to be given up when there is none left
@@ -47,13 +48,14 @@ const TAG = 'pgswarm.json';
 const REWINDING = 'rewinding';
 const STRAY = 'stray';
 const TERM = 'primary-term';
+const LOSSLESS = 'lossless-term';
 const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
 /** In the data directory: the request for which it was made as a copy. It comes and goes with it. */
 const MADE_FOR = 'pgswarm-reclone';
 /** Of no meaning without a data directory. */
-const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
+const NOTES: readonly string[] = [REWINDING, STRAY, TERM, LOSSLESS, DIVERGED];
 /** Our lock, what mkfs leaves behind, WAL on its way, and files whose writing was cut short. */
 const IGNORED: readonly string[] = [
   '.lock',
@@ -86,8 +88,10 @@ export interface VolumeMarks {
   readonly isHalfRewound: boolean;
   /** From here on it has replayed WAL that its upstream never wrote; absent: nothing is known of it. */
   readonly strayLsn?: Lsn;
-  /** The last term in which this server was primary; null when it never was. */
+  /** The last term in which this server was primary; null if none, or after a reclone or `markLossless`. */
   readonly primaryTerm: number | null;
+  /** Its last term as primary, once the new primary is known to have all of its commits. */
+  readonly losslessTerm?: number;
   /** The request for which the data directory was cloned again; absent: for none. */
   readonly reclonedFor?: string;
   /** Id of the restore whose copy is in the place of the data; the data is set aside. */
@@ -157,6 +161,7 @@ export async function commitFilling(volume: string, tag: VolumeTag): Promise<voi
   await writeDurably(join(volume, TAG), `${JSON.stringify(withVersion(tag), null, 2)}\n`);
   await unmarkRewinding(volume);
   await remove(volume, STRAY);
+  await forgetPrimaryTerm(volume);
   await renameDurably(volume, UNFINISHED, DATA);
   await placeTablespaces(join(volume, DATA));
 }
@@ -167,7 +172,9 @@ export async function readMarks(volume: string): Promise<VolumeMarks> {
   const term = Number((await readText(join(volume, TERM))) ?? NaN);
   const strayLsn = (await readText(join(volume, STRAY)))?.trim();
   const reclonedFor = (await readText(join(volume, DATA, MADE_FOR)))?.trim();
+  const losslessTerm = Number((await readText(join(volume, LOSSLESS))) ?? NaN);
   return {
+    ...(losslessTerm > 0 && !names.includes(TERM) ? { losslessTerm } : {}),
     ...(strayLsn === undefined ? {} : { strayLsn }),
     ...(reclonedFor === undefined ? {} : { reclonedFor }),
     hasOldCopy: names.includes(OLD),
@@ -180,7 +187,18 @@ export async function readMarks(volume: string): Promise<VolumeMarks> {
 /** What a primary has replayed is the cluster's data, whatever it was before. */
 export async function notePrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
+  await remove(volume, LOSSLESS);
   await writeDurably(join(volume, TERM), `${term}\n`);
+}
+
+/** Call before replacing the data: a copy says nothing about what this server committed as primary. */
+export async function forgetPrimaryTerm(volume: string): Promise<void> {
+  await remove(volume, TERM);
+}
+
+/** Records that the new primary has every commit of this server's last term as primary. */
+export async function markLossless(volume: string): Promise<void> {
+  await renameDurably(volume, TERM, LOSSLESS);
 }
 
 /** No restart must forget it: the server would be taken for a standby like the others. */

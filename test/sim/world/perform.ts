@@ -15,6 +15,7 @@ import { type Volume } from './container';
 import { type SimLocalPostgres } from './local-postgres';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 import { commonAncestor, lineageOf, lsnText } from './wal';
+import { verifiableTerm } from '../../../src/instance/rejoin/lossless';
 
 export interface Performer {
   readonly world: PostgresWorld;
@@ -85,6 +86,8 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   },
   'note-term': async ({ state, volume }, { term }) => {
     await pause(NOTE_MS);
+    const { losslessTerm: _, ...marks } = volume.marks;
+    volume.marks = marks;
     mark(volume, state, { primaryTerm: term });
   },
   'start-primary': start,
@@ -266,7 +269,7 @@ async function reclone(
   const copy = await copyOf(performer, upstream, signal);
   volume.oldCopy ??= model.data;
   model.data = copy;
-  mark(volume, state, { hasOldCopy: true, isHalfRewound: false });
+  mark(volume, state, { hasOldCopy: true, isHalfRewound: false, primaryTerm: null });
   await postgres.inspect();
   state.set({ rejoin: null, upstream });
 }
@@ -322,7 +325,14 @@ async function standingTo(
   }
   const isBeyond =
     own.branch.timeline !== fork.timeline || compareLsn(lsnText(own.lsn), fork.endLsn) > 0;
-  return isBeyond ? { kind: 'diverged', fork } : { kind: 'aligned' };
+  if (isBeyond) return { kind: 'diverged', fork };
+  noteLossless(performer);
+  return { kind: 'aligned' };
+}
+
+function noteLossless({ postgres, state, volume }: Performer): void {
+  const losslessTerm = verifiableTerm(postgres.report, volume.marks);
+  if (losslessTerm !== null) mark(volume, state, { losslessTerm, primaryTerm: null });
 }
 
 async function copyOf(performer: Performer, from: Upstream, signal: AbortSignal): Promise<Data> {

@@ -1,0 +1,30 @@
+/** What is known about the data lost in a change of primary. */
+import { type LastChange, type Loss, type LossVerdict } from '../state';
+
+/** Versions before 0.3.0 report no verdict, and zero bytes if the loss is unknown. */
+export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
+  loss ?? (kind === 'failover' ? 'unknown' : 'none');
+
+/** Whether a failover lost, or may have lost, acknowledged commits with this entry. */
+export const isDataLoss = ({ isGivenUp, isUnacknowledged }: Loss): boolean =>
+  isGivenUp !== true && isUnacknowledged !== true;
+
+/** The WAL known to be lost. Several servers can hold the same WAL, so each term counts once. */
+export function lostBytesOf(losses: readonly Loss[]): number {
+  const byTerm = new Map<number, number>();
+  for (const { term, measured, estimatedBytes } of losses) {
+    byTerm.set(term, Math.max(byTerm.get(term) ?? 0, measured?.bytes ?? estimatedBytes ?? 0));
+  }
+  return [...byTerm.values()].reduce((sum, bytes) => sum + bytes, 0);
+}
+
+/** The combined loss of these terms. */
+export function lossInTerms(
+  losses: readonly Loss[],
+  terms: readonly number[],
+): Required<Pick<LastChange, 'loss' | 'lostBytes'>> {
+  const entries = losses.filter((loss) => terms.includes(loss.term) && isDataLoss(loss));
+  if (entries.length === 0) return { loss: 'none', lostBytes: 0 };
+  const isUnknown = entries.some(({ measured }) => measured === null);
+  return { loss: isUnknown ? 'unknown' : 'measured', lostBytes: lostBytesOf(entries) };
+}

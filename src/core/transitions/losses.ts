@@ -1,0 +1,113 @@
+/** The list of data losses, and its summary in `lastChange`. */
+import { lossInTerms } from '../failover/data-loss';
+import { type LossProof } from '../failover/loss-proof';
+import { lagBytes } from '../postgres/lsn';
+import { type Divergence } from '../protocol';
+import { LOSSES_MAX, type ClusterState, type Loss } from '../state';
+
+/** Replaces the list and updates the verdict on the last failover. */
+export function withLosses(state: ClusterState, losses: readonly Loss[]): ClusterState {
+  const last = state.lastChange;
+  return {
+    ...state,
+    losses: losses.slice(-LOSSES_MAX),
+    lastChange: last?.terms === undefined ? last : { ...last, ...lossInTerms(losses, last.terms) },
+  };
+}
+
+interface Assessment {
+  readonly proof: LossProof | null;
+  readonly at: string;
+  /** OIDs of the subscriptions that may have lost changes. */
+  readonly subscriptions: readonly number[];
+}
+
+/**
+ * Records an unknown loss unless there is a proof. This belongs in the same write that names the new
+ * primary: if that server fails too, its promotion is never recorded as finished.
+ */
+export function lossAssessed(
+  state: ClusterState,
+  { proof, at, subscriptions }: Assessment,
+): ClusterState {
+  const { change, synchronousTerms = [] } = state;
+  if (change?.kind !== 'failover') return state;
+  const term = state.term - 1;
+  if (change.assessedTerm === term) return subscriptionsAdded(state, term, subscriptions);
+  const next = { ...state, change: { ...change, assessedTerm: term } };
+  if (proof === 'synchronous') {
+    return { ...next, synchronousTerms: [...synchronousTerms, term].slice(-LOSSES_MAX) };
+  }
+  if (proof !== null) return next;
+  const { from: server, knownLsn, shutdownLsn } = change;
+  const bytes = knownLsn === null || shutdownLsn === null ? 0 : lagBytes(knownLsn, shutdownLsn);
+  const loss = { term, server, at, estimatedBytes: bytes > 0 ? bytes : null, measured: null };
+  return subscriptionsAdded(withLosses(next, [...state.losses, loss]), term, subscriptions);
+}
+
+function subscriptionsAdded(
+  state: ClusterState,
+  term: number,
+  oids: readonly number[],
+): ClusterState {
+  if (oids.length === 0) return state;
+  const losses = state.losses.map((loss) =>
+    loss.term === term && loss.measured === null
+      ? { ...loss, subscriptions: [...new Set([...(loss.subscriptions ?? []), ...oids])] }
+      : loss,
+  );
+  return { ...state, losses };
+}
+
+/** The old primary has verified that no commit is missing. */
+export function lossDisproven(state: ClusterState, loss: Loss): ClusterState {
+  return withLosses(
+    state,
+    state.losses.filter((each) => each !== loss),
+  );
+}
+
+/**
+ * Records the WAL that a rejoining server has and the primary lacks. `subscriptions` are the OIDs of
+ * the subscriptions that may have lost changes.
+ */
+export function lossMeasured(
+  state: ClusterState,
+  server: string,
+  measured: Divergence,
+  at: string,
+  subscriptions: readonly number[] = [],
+): ClusterState {
+  const { term } = measured;
+  const isPending = (loss: Loss): boolean =>
+    loss.term === term && loss.server === server && loss.measured === null;
+  const known: Loss = state.losses.find(isPending) ?? {
+    term,
+    server,
+    at,
+    estimatedBytes: null,
+    measured,
+  };
+  const { subscriptions: lacking = subscriptions, ...entry } = known;
+  const isLost = measured.transactions > 0 && lacking.length > 0;
+  const loss: Loss = {
+    ...entry,
+    measured,
+    ...(isLost ? { subscriptions: lacking } : {}),
+    ...(state.restoredTerms?.includes(term) === true ? { isGivenUp: true } : {}),
+    ...(isUnacknowledged(state, term) ? { isUnacknowledged: true } : {}),
+  };
+  return withLosses(state, [...state.losses.filter((each) => !isPending(each)), loss]);
+}
+
+/** A later failover or restore can discard commits that survived the end of their own term. */
+export function isUnacknowledged(
+  { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
+  term: number,
+): boolean {
+  return (
+    synchronousTerms.includes(term) &&
+    restoredTerms.every((restored) => restored < term) &&
+    losses.every((loss) => loss.term < term || loss.isUnacknowledged === true)
+  );
+}

@@ -1,0 +1,165 @@
+/** A failover reports "nothing lost" only with proof. */
+import { expect } from 'chai';
+import { ledgerLines, lossSummary } from '../../src/cli/text/ledger';
+import { upgradedRecord } from '../../src/core/earlier-records';
+import { proofAtPromotion, type LossProof } from '../../src/core/failover/loss-proof';
+import { type Divergence, type Report } from '../../src/core/protocol';
+import { viewOf, type Situation } from '../../src/core/situation';
+import { type ClusterState } from '../../src/core/state';
+import { lossAssessed, lossMeasured } from '../../src/core/transitions/losses';
+import { beginFailover, finishChange, nameNewPrimary } from '../../src/core/transitions/roles';
+import { lossRules } from '../../src/core/rules/losses';
+import { running, spec, stoppedReport, withReport, withSpec, withState } from '../support/world';
+
+const pair = running();
+const at = pair.now;
+const LSN = '0/3000000';
+const divergence: Divergence = {
+  term: 1,
+  timeline: 1,
+  fromLsn: LSN,
+  toLsn: '0/30000E0',
+  bytes: 224,
+  transactions: 2,
+  firstCommitAt: at,
+  lastCommitAt: at,
+  keptIn: 'diverged/1',
+};
+
+const electing = (state: ClusterState, knownLsn: string | null = LSN): ClusterState =>
+  beginFailover(state, { generation: 1, at, reason: 'lost', harmless: 'exited', knownLsn });
+
+function promoting(state: ClusterState, primary: string, proof: LossProof | null): ClusterState {
+  const change = { ...state.change!, shutdownLsn: LSN };
+  const named = nameNewPrimary(state, change, {
+    primary,
+    contract: null,
+    sync: state.sync,
+    override: null,
+  });
+  return lossAssessed(named, { proof, at, subscriptions: [] });
+}
+
+const finished = (state: ClusterState): ClusterState =>
+  finishChange(state, state.change!, { timeline: state.term, writeGapMs: null, at });
+const failedOver = (proof: LossProof | null, knownLsn: string | null = LSN): ClusterState =>
+  finished(promoting(electing(pair.state!, knownLsn), 'pg2', proof));
+const summary = ({ lastChange }: ClusterState): string => lossSummary(lastChange!);
+const lines = ({ cluster, losses }: ClusterState): string =>
+  ledgerLines({ cluster, losses, givenUp: [] }, new Date(at)).join('\n');
+const committing = (mode: string): Situation =>
+  withSpec(pair, { postgres: { ...spec().postgres, parameters: { synchronous_commit: mode } } });
+const obeys = pair.observation.reports['pg1']!.report.obeys!;
+
+/** The state after the rules have seen this report of pg1. */
+function rejoined(state: ClusterState, report: Partial<Report>, base = pair): ClusterState {
+  const situation = withReport(base, 'pg1', { obeys: { ...obeys, term: state.term }, ...report });
+  const [step] = lossRules.flatMap((rule) => rule.evaluate(viewOf(situation, state))?.steps ?? []);
+  return step?.kind === 'record' ? step.next : state;
+}
+
+describe('the data loss of a failover', () => {
+  it('is unknown without proof, even if the standby had all reported WAL', () => {
+    expect(summary(failedOver(null))).to.equal('loss unknown');
+    expect(summary(failedOver(null, null))).to.equal('loss unknown');
+    expect(summary(failedOver(null, '0/3000010'))).to.equal('loss unknown (at least 16 B)');
+    expect(lines(failedOver(null))).to.match(/^loss unknown in term 1, .*not verified by pg1$/);
+  });
+
+  it('is corrected to the measured amount once', () => {
+    const state = rejoined(failedOver(null), { divergence });
+    expect(summary(state)).to.equal('224 B lost');
+    expect(state.losses).to.have.length(1);
+    expect(rejoined(state, { divergence, losslessTerm: 1 })).to.equal(state);
+  });
+
+  it('is corrected to zero when the old primary has verified its WAL', () => {
+    const state = rejoined(failedOver(null, '0/3000010'), { losslessTerm: 1 });
+    expect(state.lastChange).to.include({ loss: 'none', lostBytes: 0 });
+    expect(state.losses).to.deep.equal([]);
+  });
+
+  it('stays unknown if the old primary returns without evidence for that term', () => {
+    for (const report of [{}, { losslessTerm: 7 }, { losslessTerm: 1, obeys }]) {
+      expect(summary(rejoined(failedOver(null), report))).to.equal('loss unknown');
+    }
+  });
+
+  it('stays unknown if commits are acknowledged before they are flushed', () => {
+    const after = (mode: string): string =>
+      summary(rejoined(failedOver(null), { losslessTerm: 1 }, committing(mode)));
+    expect([after('off'), after('local')]).to.deep.equal(['loss unknown', 'nothing lost']);
+  });
+
+  it('takes the WAL of another standby as a lower bound, and counts it once', () => {
+    const state = lossMeasured(failedOver(null), 'pg3', { ...divergence, bytes: 100 }, at);
+    expect(summary(state)).to.equal('loss unknown (at least 100 B)');
+    expect(summary(rejoined(state, { divergence }))).to.equal('224 B lost');
+  });
+
+  it('includes the loss of a promotion that it interrupted', () => {
+    const first = promoting(electing(pair.state!), 'pg2', null);
+    const state = finished(promoting(electing(first), 'pg3', 'synchronous'));
+    expect(state.lastChange).to.deep.include({ loss: 'unknown', terms: [1, 2] });
+    expect(summary(rejoined(state, { losslessTerm: 1 }))).to.equal('nothing lost');
+  });
+
+  it('is not resolved by evidence about the previous failover', () => {
+    const second = finished(promoting(electing(failedOver(null)), 'pg3', null));
+    const state = rejoined(second, { losslessTerm: 1 });
+    expect(summary(state)).to.equal('loss unknown');
+    expect(state.losses.map(({ server }) => server)).to.deep.equal(['pg2']);
+  });
+
+  it('excludes commits that were still waiting for a synchronous standby', () => {
+    const state = rejoined(failedOver('synchronous'), { divergence });
+    expect(summary(state)).to.equal('nothing lost');
+    expect(lines(state)).to.match(/^unconfirmed commits discarded in term 1/);
+  });
+
+  it('is unknown or measured in a record of an earlier release', () => {
+    const state = failedOver(null);
+    const lastChange = {
+      kind: 'failover',
+      from: 'pg1',
+      to: 'pg2',
+      writeGapMs: null,
+      lostBytes: 0,
+      at,
+    };
+    const read = (losses: ClusterState['losses']): ClusterState =>
+      upgradedRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
+    expect(summary(read([]))).to.equal('loss unknown');
+    expect(read([]).losses).to.deep.equal(state.losses);
+    expect(summary(read([{ ...state.losses[0]!, measured: divergence }]))).to.equal('224 B lost');
+  });
+});
+
+describe('the proof that a promotion loses nothing', () => {
+  const state = electing(pair.state!);
+  const proof = (situation: Situation, changes: Partial<ClusterState> = {}): LossProof | null => {
+    const changed = withState(situation, { ...state, ...changes });
+    return proofAtPromotion(viewOf(changed, changed.state!), LSN);
+  };
+
+  it('is synchronous replication, if it covers all commits and was not overridden', () => {
+    const set = { number: 1, names: ['pg2'] };
+    const sync = { wanted: set, guaranteed: set, barrier: null };
+    const request = { to: 'pg2', at, by: 'ada', acceptsLoss: true, primaryIsDead: true };
+    expect(proof(pair, { sync })).to.equal('synchronous');
+    expect(proof(pair)).to.equal(null);
+    expect(proof(pair, { sync, request })).to.equal(null);
+    expect(proof(committing('local'), { sync })).to.equal(null);
+  });
+
+  it('is a clean shutdown whose WAL the standby has received', () => {
+    const stopped = (clusterState: string, endLsn: string): Situation =>
+      withReport(pair, 'pg1', {
+        obeys: { ...obeys, task: 'stop', rollCall: state.change!.id },
+        postgres: stoppedReport(clusterState, endLsn),
+      });
+    expect(proof(stopped('shut down', LSN))).to.equal('clean-shutdown');
+    expect(proof(stopped('shut down', '0/3000010'))).to.equal(null);
+    expect(proof(stopped('in production', LSN))).to.equal(null);
+  });
+});
