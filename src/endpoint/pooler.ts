@@ -160,8 +160,11 @@ export class Pooler {
     const pausing = this.#pausing;
     void pausing.query('PAUSE').then(
       () => this.#held(pausing),
-      // Its connection was given up.
-      () => undefined,
+      (error: unknown) => {
+        // Expected if the connection was replaced because the pause was cancelled.
+        if (pausing !== this.#pausing) return;
+        this.#options.log.warn('Could not pause PgBouncer', { error: messageOf(error) });
+      },
     );
     // In session pooling a server is used as long as its client is there: those without a transaction end.
     await this.#console.query('RECONNECT');
@@ -171,6 +174,7 @@ export class Pooler {
   /** PgBouncer sees that it is paused only when something happens, or three times a second. */
   async #untilHeld(): Promise<void> {
     while (this.#isPaused && !this.#isHeld && !this.#hasEnded) {
+      // Only a wake-up call. If the console is broken, the next route change logs the error.
       await this.#console.query('SHOW VERSION').catch(() => undefined);
       await sleep(HELD_POLL_MS);
     }
@@ -200,7 +204,9 @@ export class Pooler {
     const given = this.#pausing;
     const { directory, port } = this.#options;
     this.#pausing = await openConsole({ directory, port });
-    void given.end().catch(() => undefined);
+    void given.end().catch((error: unknown) => {
+      this.#options.log.warn('Could not close a console connection', { error: messageOf(error) });
+    });
   }
 
   /** Whoever waits for an answer of a server that is gone would wait until TCP gives up. */
@@ -212,7 +218,10 @@ export class Pooler {
     for (const { link } of left) {
       const client = clients.find(({ ptr }) => ptr === link);
       if (client?.id === undefined) continue;
-      await this.#console.query(`KILL_CLIENT ${client.id}`).catch(() => undefined);
+      await this.#console.query(`KILL_CLIENT ${client.id}`).catch((error: unknown) => {
+        // The client may have disconnected in the meantime.
+        this.#options.log.warn('Could not close a client connection', { error: messageOf(error) });
+      });
     }
     this.#options.log.info('Sessions on a server that is gone have ended', { count: left.length });
   }

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { renderPooler, versionOf } from '../../src/core/endpoint/pgbouncer';
 import { type RouteReport } from '../../src/core/endpoint/route';
-import { endpointSettings, hbaProblem } from '../../src/core/endpoint/settings';
+import { endpointSettings } from '../../src/core/endpoint/settings';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import { withDefaults } from '../../src/core/spec/defaults';
 import { type PostgresCluster } from '../../src/core/spec/generated';
 import { checkSpec } from '../../src/core/spec/checks';
 import { type Spec } from '../../src/core/spec/spec';
+import { running } from '../support/world';
 
 const documentWith = (
   spec: Partial<PostgresCluster['spec']>,
@@ -45,26 +46,11 @@ describe('the settings of endpoints', () => {
       'host all all all reject',
     ];
     expect(settingsOf(withDefaults(documentWith({}, { hba }))).hba).to.deep.equal([
-      'host app app 10.1.0.0/16 scram-sha-256',
-      'host all all all reject',
+      'host "app" "app" 10.1.0.0/16 scram-sha-256',
+      'host all all 0.0.0.0/0 reject',
+      'host all all ::/0 reject',
     ]);
   });
-
-  for (const [line, problem] of [
-    ['host all all all scram-sha-256', null],
-    ['host all all 10.0.0.0 255.0.0.0 scram-sha-256', null],
-    ['host all all 2001:db8::/32 reject', null],
-    ['local all all peer', null],
-    ['host samerole all all scram-sha-256', 'it does not know samerole'],
-    ['host all +staff all scram-sha-256', 'it does not know groups (+)'],
-    ['host all /^a all scram-sha-256', 'it does not know regular expressions'],
-    ['host all all .example.com scram-sha-256', 'it knows no addresses but numbers and all'],
-    ['host all all all ldap ldapserver=x', 'it does not know the method ldap'],
-  ] as const) {
-    it(`${problem === null ? 'can be' : 'cannot be'}: ${line}`, () => {
-      expect(hbaProblem(line)).to.equal(problem);
-    });
-  }
 
   it('are refused where they cannot be', () => {
     const document = documentWith(
@@ -148,6 +134,21 @@ describe('the configuration of PgBouncer', () => {
     expect(text).to.include('pool_mode = transaction\n');
     expect(text).to.include('max_client_conn = 1000\n');
     expect(text).to.include('default_pool_size = 28\n');
+  });
+
+  it('detects dead peers without a timeout that slow readers would hit', () => {
+    expect(renderPooler([], machine).match(/^tcp_.*/gm)).to.deep.equal([
+      'tcp_keepalive = 1',
+      'tcp_keepidle = 5',
+      'tcp_keepintvl = 2',
+      'tcp_keepcnt = 3',
+    ]);
+    const { endpoint } = withDefaults(documentWith({}));
+    const { services } = running({ endpoint: endpoint! }).observation.swarm!;
+    expect(services.find(({ name }) => name.endsWith('_rw'))).to.have.deep.nested.property(
+      'spec.TaskTemplate.ContainerSpec.Sysctls',
+      { 'net.ipv4.tcp_retries2': '5' },
+    );
   });
 
   it('leads nowhere before one is known', () => {

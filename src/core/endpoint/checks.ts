@@ -3,7 +3,7 @@ import { type SpecDraft } from '../spec/draft';
 import { errorAt, quoted, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 import { endpointServiceName } from '../names';
-import { hbaProblem } from './settings';
+import { translateHba } from './hba';
 
 /** Swarm refuses the name of a service that is longer (a DNS label). */
 const SERVICE_NAME_LENGTH_MAX = 63;
@@ -40,14 +40,14 @@ export function checkEndpoint(
       ? [errorAt(`${at}.readOnlyPort`, 'this is the port for the primary', 'use another one')]
       : []),
     ...(postgres?.hba ?? []).flatMap((line, index) => {
-      const problem = line === undefined ? null : hbaProblem(line);
-      if (problem === null) return [];
-      const message = `PgBouncer applies the lines for clients of the endpoint, and ${problem}: ${quoted(line ?? '')}`;
+      const { unsupported } = translateHba(line ?? '');
+      if (unsupported === null) return [];
+      const message = `the endpoint cannot enforce this line, because it does not support ${unsupported}: ${quoted(line ?? '')}`;
       return [
         errorAt(
           `spec.postgres.hba[${index}]`,
           message,
-          'write names, addresses in numbers, and scram-sha-256 or reject',
+          'use plain names, an IP range or all, and scram-sha-256 or reject without options',
         ),
       ];
     }),

@@ -68,11 +68,12 @@ export function renderPooler(
     // Sessions without a transaction do not hold up a change of the primary.
     server_fast_close: 1,
     query_wait_timeout: 120,
+    // Do not set tcp_user_timeout: it also expires while a live peer is not reading, and a large
+    // value overrides tcp_keepcnt. The service's tcp_retries2 limits retransmissions instead.
     tcp_keepalive: 1,
     tcp_keepidle: 5,
     tcp_keepintvl: 2,
     tcp_keepcnt: 3,
-    tcp_user_timeout: 10_000,
     log_connections: 0,
     log_disconnections: 0,
     log_stats: 0,

@@ -1,5 +1,6 @@
 /** What the servers and their endpoints are told of `spec.endpoint`. */
 import { type EndpointSpec, type Spec } from '../spec/spec';
+import { translateHba } from './hba';
 import { type EndpointSettings } from './route';
 
 /** PostgreSQL's own default of `max_connections`. */
@@ -26,38 +27,13 @@ export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSe
 const endpointsAtMost = ({ servers, endpoint }: Spec): number =>
   endpoint?.nodes?.length ?? servers.length;
 
-const EVERYBODY = 'host all all all scram-sha-256';
+const EVERYBODY = translateHba('host all all all scram-sha-256').rules.join('\n');
 
 /**
  * The lines for addresses, which only the endpoint sees: for PostgreSQL all of its clients come from the
  * endpoint. null: everybody may log in with a password.
  */
 function hbaOfClients(lines: readonly string[]): readonly string[] | null {
-  const rules = lines
-    .map((line) => line.replace(/#.*/, '').trim().split(/\s+/).join(' '))
-    .filter((line) => line !== '' && !line.startsWith('local '))
-    .map((line) => line.replace(/^hostnogssenc /, 'host '))
-    .filter((line) => !line.startsWith('hostgssenc '));
-  return rules.length === 1 && rules[0] === EVERYBODY ? null : rules;
-}
-
-const METHODS = ['scram-sha-256', 'reject'];
-
-/** Why an endpoint cannot apply a line of `pg_hba.conf`; null: it can (PgBouncer's manual: "HBA file format"). */
-export function hbaProblem(line: string): string | null {
-  const [type = '', database = '', user = '', address = '', ...rest] = line
-    .replace(/#.*/, '')
-    .trim()
-    .split(/\s+/);
-  if (type === '' || type === 'local' || type === 'hostgssenc') return null;
-  if (/\b(samerole|samegroup)\b/.test(database)) return 'it does not know samerole';
-  if (user.split(',').some((name) => name.startsWith('+'))) return 'it does not know groups (+)';
-  if ([database, user].some((names) => /(^|,)"?\//.test(names))) {
-    return 'it does not know regular expressions';
-  }
-  if (address !== 'all' && !/^[\d.:a-f/]+$/i.test(address)) {
-    return 'it knows no addresses but numbers and all';
-  }
-  const method = rest.find((word) => !/^[\d.]+$/.test(word)) ?? '';
-  return METHODS.includes(method) ? null : `it does not know the method ${method}`;
+  const rules = lines.flatMap((line) => translateHba(line).rules);
+  return rules.join('\n') === EVERYBODY ? null : rules;
 }

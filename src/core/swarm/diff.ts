@@ -1,6 +1,6 @@
 /**
  * Compares the service that should be with the one that Docker shows. Everything that pgswarm sets
- * is compared, whatever it is; what Docker adds by itself (`Isolation`, `Runtime`, `FailureAction`)
+ * is compared, except `DEFERRED`; what Docker adds by itself (`Isolation`, `Runtime`, `FailureAction`)
  * and what a person has added is not. A spec is first flattened to facts, `path → value`, so that comparing is comparing maps.
  */
 import { isOwn } from './kept';
@@ -129,8 +129,14 @@ const WORDS: Readonly<Record<string, string>> = {
 /** Lists of plain values whose order means nothing. */
 const UNORDERED: ReadonlySet<string> = new Set(['Aliases', 'CapabilityDrop']);
 
+/**
+ * Not compared, only written with the next update of the service. Otherwise, upgrading the
+ * operators would restart the endpoints of 0.2.0 and disconnect their clients.
+ */
+const DEFERRED: ReadonlySet<string> = new Set(['Sysctls']);
+
 function factsOf(value: unknown, place: Place, networkIds: NetworkIds): readonly Fact[] {
-  if (value === null || value === undefined) return [];
+  if (value === null || value === undefined || DEFERRED.has(place.field)) return [];
   const collection = COLLECTIONS[place.field];
   if (collection !== undefined) return itemFacts(collection, value, place, networkIds);
   if (Array.isArray(value)) {

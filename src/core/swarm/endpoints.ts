@@ -27,6 +27,12 @@ const NANOSECONDS = 1_000_000;
 const RESTART_DELAY_MS = 500;
 /** For transactions that are under way. */
 const STOP_GRACE_MS = 10_000;
+/**
+ * Keepalives detect a dead peer only on an idle connection. With data in flight, this closes the
+ * connection after about 13 seconds instead of 15 minutes. A peer that has stopped reading still
+ * acknowledges window probes, so it stays connected.
+ */
+const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 
 /** null: the spec has none. */
 export function desiredEndpoints(spec: Spec, around: DesiredFrom): DesiredEndpoints | null {
@@ -121,6 +127,7 @@ function serviceOf(
           Init: false,
           StopGracePeriod: STOP_GRACE_MS * NANOSECONDS,
           CapabilityDrop: ['ALL'],
+          Sysctls: SYSCTLS,
           Secrets: [
             secretAt('endpoint', secretName(cluster, 'endpoint', around.fingerprints.endpoint)),
             ...ownCertificate(spec),

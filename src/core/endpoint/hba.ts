@@ -1,0 +1,107 @@
+/**
+ * Translates `pg_hba.conf` lines for PgBouncer, which has a different grammar and skips any line
+ * that it cannot parse. Each line is parsed as in PostgreSQL (`src/backend/libpq/hba.c`) and
+ * written in a form that has the same meaning in PgBouncer (`src/hba.c`).
+ */
+import { canonicalRange } from './hba-address';
+
+export interface Translation {
+  /** These never admit a client that PostgreSQL would reject, even if the line is unsupported. */
+  readonly rules: readonly string[];
+  /** The feature of the line that PgBouncer lacks; null if the rules are equivalent to the line. */
+  readonly unsupported: string | null;
+}
+
+interface Token {
+  readonly text: string;
+  /** A token that starts with a quotation mark is never a keyword. */
+  readonly isQuoted: boolean;
+}
+
+/** An unsupported column is widened to `all`. */
+interface Column {
+  readonly text: string;
+  readonly unsupported?: string;
+}
+
+const PASSWORD = 'scram-sha-256';
+const DATABASE_KEYWORDS = ['all', 'sameuser', 'replication'];
+/** PgBouncer supports the address `all` only since 1.23. */
+const ALL_ADDRESSES = ['0.0.0.0/0', '::/0'];
+
+export function translateHba(line: string): Translation {
+  const [first = [], databases = [], users = [], ...rest] = fieldsOf(line);
+  const type = textOf(first).replace('hostnogssenc', 'host');
+  // Clients of an endpoint use neither Unix-domain sockets nor GSSAPI encryption.
+  if (['', 'local', 'hostgssenc'].includes(type)) return { rules: [], unsupported: null };
+  const { address, method } = addressAndMethod(rest);
+  const [database, user] = [databaseColumn(databases), userColumn(users)];
+  const rulesWith = (action: string): readonly string[] =>
+    (address.text === 'all' ? ALL_ADDRESSES : [address.text]).map(
+      (range) => `${type} ${database.text} ${user.text} ${range} ${action}`,
+    );
+  const unsupported =
+    database.unsupported ?? user.unsupported ?? address.unsupported ?? unsupportedMethod(method);
+  if (unsupported === null) return { rules: rulesWith(method), unsupported };
+  // Validation rejects such a line, but an earlier version may have stored it. Fail closed.
+  return { rules: method === PASSWORD ? [] : rulesWith('reject'), unsupported };
+}
+
+/** Whitespace separates fields; a comma directly after a token continues the field. */
+function fieldsOf(line: string): readonly (readonly Token[])[] {
+  const fields: Token[][] = [];
+  let isContinued = false;
+  for (const [, word, comma] of line.matchAll(/#|((?:"[^"]*"|[^ \t,#"])+)(,?)/g)) {
+    if (word === undefined) break;
+    const text = word.replaceAll(/"((?:[^"]|"")*)"/g, (_, inner: string) =>
+      inner.replaceAll('""', '"'),
+    );
+    if (!isContinued) fields.push([]);
+    fields.at(-1)?.push({ text, isQuoted: word.startsWith('"') });
+    isContinued = comma === ',';
+  }
+  return fields;
+}
+
+const textOf = (field: readonly Token[]): string => field.map(({ text }) => text).join(',');
+
+const widened = (unsupported: string): Column => ({ text: 'all', unsupported });
+
+const databaseColumn = (tokens: readonly Token[]): Column =>
+  tokens.some(({ text, isQuoted }) => !isQuoted && ['samerole', 'samegroup'].includes(text))
+    ? widened('samerole')
+    : nameColumn(tokens, DATABASE_KEYWORDS);
+
+const userColumn = (tokens: readonly Token[]): Column =>
+  tokens.some(({ text, isQuoted }) => !isQuoted && text.startsWith('+'))
+    ? widened('role membership (+)')
+    : nameColumn(tokens, ['all']);
+
+/** Quotes every name, because PgBouncer recognizes database keywords in the user column, too. */
+function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Column {
+  if (tokens.some(({ text }) => text.startsWith('/'))) return widened('regular expressions');
+  const names = tokens.map(({ text, isQuoted }) =>
+    !isQuoted && keywords.includes(text) ? text : `"${text.replaceAll('"', '""')}"`,
+  );
+  return { text: names.join(',') };
+}
+
+/** `method` includes its options. */
+function addressAndMethod(fields: readonly (readonly Token[])[]): {
+  readonly address: Column;
+  readonly method: string;
+} {
+  const [address = '', ...rest] = fields.map(textOf);
+  const netmask = /^[\d.]+$|:/.test(rest[0] ?? '') ? rest.shift() : undefined;
+  const text = address === 'all' ? address : canonicalRange(address, netmask);
+  return {
+    address: text === null ? widened('addresses other than IP ranges and all') : { text },
+    method: rest.join(' '),
+  };
+}
+
+function unsupportedMethod(method: string): string | null {
+  const [name = '', ...options] = method.split(' ');
+  if (name !== PASSWORD && name !== 'reject') return `the method ${name}`;
+  return options.length === 0 ? null : 'authentication options';
+}
