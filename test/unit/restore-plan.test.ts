@@ -109,6 +109,7 @@ describe('the plan of a restore', () => {
       target: { latest: true, timeline: 'current' },
       backup: 'a',
       contents: BRANCHED,
+      backups: BACKUPS.slice(0, 2),
       plan: [['a'], 1, 10],
     },
     {

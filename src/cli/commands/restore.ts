@@ -1,6 +1,6 @@
 /** `pgswarm restore`: a cluster back to a point in time, in place, with a way back. */
-import { describeTarget } from '../../core/restore/target';
-import { type RestoreTask } from '../../core/restore/task';
+import { describeTarget, type RestoreTarget } from '../../core/restore/target';
+import { type RestoreProgress, type RestoreTask } from '../../core/restore/task';
 import { type ClusterState } from '../../core/state';
 import { restoreDecided, restoreRequested } from '../../core/transitions/restore';
 import { loadCluster, readSpec, type Known } from '../cluster';
@@ -77,7 +77,7 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
       }
       const restored = servers.find(({ name }) => name === state.restore?.server)?.report?.restored;
       if (restored?.id !== id || restored?.state !== 'ended') return null;
-      const message = `all WAL is replayed, up to ${restored.lsn ?? '?'}, and ${describeTarget(target)} was not in it. Try another point, or go back: pgswarm restore ${cluster} --undo`;
+      const message = `${whyMissed(restored, target)}. Try another point, or go back: pgswarm restore ${cluster} --undo`;
       return { reason: 'TargetMissed', message };
     },
   });
@@ -92,6 +92,9 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
   output.print(`Go back:   pgswarm restore ${cluster} --undo`);
   return DONE;
 }
+
+const whyMissed = ({ remark, lsn }: RestoreProgress, target: RestoreTarget): string =>
+  remark ?? `all WAL is replayed, up to ${lsn ?? '?'}, and ${describeTarget(target)} was not in it`;
 
 async function accept(
   ports: CliPorts,

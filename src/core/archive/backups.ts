@@ -4,6 +4,7 @@ import { type BackupSummary } from '../backup/task';
 import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
 import { wayOf, type Lineage } from '../replication/timelines';
 import {
+  contains,
   describeRange,
   fromNumber,
   intersect,
@@ -155,7 +156,14 @@ function walReach(backup: BaseBackup, onWay: Inventory, contents: ArchiveContent
   const highest = furthest?.to;
   const last = Math.max(stop, highest ?? stop);
   const [hole = null] = subtract(upTo(needed, last), inventory);
-  if (hole !== null && hole.from <= stop) {
+  const truncated = truncatedReach(
+    backup,
+    upTo(needed, (hole ?? { from: last }).from - 1),
+    contents,
+  );
+  if (truncated !== null) return truncated;
+  if (hole === null) return usable(backup, endBehind(backup, furthest, contents), null);
+  if (hole.from <= stop) {
     // Its last segment is filled so far only.
     const isEnd = highest === undefined;
     if (backup.hasOwnWal) return usable(backup, backup.stopLsn, isEnd ? null : hole);
@@ -163,8 +171,23 @@ function walReach(backup: BaseBackup, onWay: Inventory, contents: ArchiveContent
     const because = `${backup.id} itself needs WAL that is missing in the archive: ${own}`;
     return { kind: 'unusable', backup, because };
   }
-  if (hole !== null) return usable(backup, segmentStart(hole.from, segmentBytes), hole);
-  return usable(backup, endBehind(backup, furthest, contents), null);
+  return usable(backup, segmentStart(hole.from, segmentBytes), hole);
+}
+
+/** Replay ends in the first open segment among `segments`, even though later segments exist. */
+function truncatedReach(
+  backup: BaseBackup,
+  segments: Inventory,
+  { begun = [], segmentBytes }: ArchiveContents,
+): BackupReach | null {
+  for (const { timeline, lsn } of begun.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
+    const number = segmentBefore(lsn, segmentBytes);
+    const isFull = segmentAt(lsn, segmentBytes) > number;
+    if (isFull || !contains(segments, { timeline, number })) continue;
+    const untilLsn = furthestLsn([lsn, backup.stopLsn]) ?? lsn;
+    return usable(backup, untilLsn, { timeline, from: number, to: number });
+  }
+  return null;
 }
 
 /** The backup's own WAL may go further than the archive. */

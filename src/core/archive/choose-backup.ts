@@ -114,7 +114,10 @@ export function describeRefusal(
 }
 
 /** `current` is that of the backup; of the newest one, where none is named. */
-function timelineOf({ target, backup: id }: RestoreRequest, archive: RestorableArchive): number {
+export function timelineOf(
+  { target, backup: id }: RestoreRequest,
+  archive: RestorableArchive,
+): number {
   if (typeof target.timeline === 'number') return target.timeline;
   const newest = newestLineage(archive.histories).timeline;
   if (target.timeline === 'latest') return newest;

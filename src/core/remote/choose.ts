@@ -1,50 +1,171 @@
-/** What of a copy off site is fetched for a restore. */
-import { isOfDataDirectory, type Backup } from '../backup/backup';
-import { compareLsn } from '../postgres/lsn';
-import { type RestoreOrder } from '../restore/bootstrap';
+/** Chooses the database, the backups and the WAL that a restore downloads from a store. */
+import { chainOf, inOrder } from '../archive/backups';
+import { type WalEnd } from '../archive/behind';
+import { chooseBackup, timelineOf, type RestoreRequest } from '../archive/choose-backup';
+import { contains, fromNumber, intersect } from '../archive/inventory';
+import { renderWalFile, segmentAt } from '../archive/wal-files';
+import { segmentsOnWay } from '../archive/way';
+import { lineageOf, wayOf, type Histories } from '../replication/timelines';
+import { whyNotLatest, type Chosen, type EvidencedArchive } from '../restore/later-wal';
+import {
+  archiveOf,
+  availableBackups,
+  backupIds,
+  isAvailable,
+  openItems,
+  walItems,
+  type StoredDatabase,
+  type WalItem,
+} from './stored-database';
 
-type Choice = Pick<RestoreOrder, 'target' | 'backup'>;
-
-/**
- * The backups from which the target may be reached, with all that they build on, the oldest first. Where a
- * transaction or a restore point is, only the WAL tells: then it may be any of them.
- */
-export function backupsFor(
-  { target: { point, isExclusive }, backup }: Choice,
-  backups: readonly Backup[],
-): readonly Backup[] {
-  const base = backups
-    .filter(({ method, wal }) => isOfDataDirectory(method) && wal !== null)
-    .toSorted((a, b) => Date.parse(a.stoppedAt) - Date.parse(b.stoppedAt));
-  const isBefore = ({ wal, stoppedAt }: Backup): boolean => {
-    if (point.kind === 'time') {
-      const leftMs = Date.parse(point.time) - Date.parse(stoppedAt);
-      return isExclusive ? leftMs > 0 : leftMs >= 0;
-    }
-    return point.kind !== 'lsn' || (wal !== null && compareLsn(wal.stopLsn, point.lsn) <= 0);
-  };
-  const isAnywhere = point.kind === 'xid' || point.kind === 'name';
-  const wanted =
-    backup !== null
-      ? base.filter(({ id }) => id === backup)
-      : isAnywhere
-        ? base
-        : // Of several timelines one with a later backup may not lead there: the one before does, perhaps.
-          base.filter(isBefore).slice(-BACKUPS_TRIED);
-  // When none is early enough, the error names the earliest point that there is.
-  return withParents(wanted.length > 0 || backup !== null ? wanted : base.slice(0, 1), base);
+export interface Refusal {
+  readonly code: string;
+  readonly because: string;
 }
 
-const BACKUPS_TRIED = 2;
+export interface DownloadPlan {
+  /** Backup ids, including the parents of incremental backups. */
+  readonly backups: readonly string[];
+  /** Items of complete segments, in replay order. */
+  readonly segments: readonly string[];
+  readonly end: WalEnd;
+  readonly histories: Histories;
+}
 
-function withParents(wanted: readonly Backup[], all: readonly Backup[]): readonly Backup[] {
-  const ids = new Set<string>();
-  for (const backup of wanted) {
-    for (let next: Backup | undefined = backup; next !== undefined && !ids.has(next.id);) {
-      ids.add(next.id);
-      const { parent }: Backup = next;
-      next = all.find(({ id }) => id === parent);
-    }
+/** Messages are stored in the cluster's record, so lists in them are kept short. */
+const LISTED_MAX = 3;
+
+/** A cluster that was deleted and created again has several databases under one name. */
+export function chooseDatabase<Database extends StoredDatabase>(
+  backup: string | null,
+  databases: readonly Database[],
+): Database | Refusal {
+  const [chosen, ...others] = databases.filter((each) =>
+    availableBackups(each).some(({ id }) => id === (backup ?? id)),
+  );
+  const contents = databases.map(describeDatabase).join('; ');
+  if (chosen === undefined) {
+    const what = backup === null ? 'no backup' : `no backup ${backup}`;
+    const hint = contents || 'check the bucket or volume, `prefix`, and the cluster name';
+    const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
+    return { code, because: `there is ${what} of that cluster that can be restored: ${hint}` };
   }
-  return all.filter(({ id }) => ids.has(id));
+  // An outdated key file must not silently restore the cluster's deleted predecessor.
+  const newest = ({ items }: StoredDatabase): string => backupIds(items).at(-1) ?? '';
+  const isOutdated = backup === null && databases.some((each) => newest(each) > newest(chosen));
+  if (others.length === 0 && !isOutdated) return chosen;
+  return {
+    code: 'SourceAmbiguous',
+    because:
+      `it holds backups of ${databases.length} databases: ${contents}. Name a backup in ` +
+      'spec.bootstrap.restore.backup, or move the folder of the obsolete database out of the store',
+  };
+}
+
+const hasUnreadableBackup = ({ unreadable }: StoredDatabase): boolean => unreadable.size > 0;
+
+function describeDatabase(database: StoredDatabase): string {
+  const newest = availableBackups(database)
+    .slice(-LISTED_MAX)
+    .map(({ id, stoppedAtMs }) => `${id} (${new Date(stoppedAtMs).toISOString()})`);
+  const backups = newest.join(', ') || 'no usable backup';
+  return `database ${database.systemIdentifier} has ${backups}${describeUnreadable(database)}`;
+}
+
+function describeUnreadable({ unreadable }: StoredDatabase): string {
+  const [first] = unreadable.values();
+  return first === undefined ? '' : ` (unreadable items: ${unreadable.size}; ${first})`;
+}
+
+/** The open segments that replay may need because the complete segment is unavailable. */
+export function chooseOpenSegments(
+  request: RestoreRequest,
+  database: StoredDatabase,
+): readonly string[] {
+  const archive = archiveOf({ ...database, openBytes: new Map() });
+  const { inventory, segmentBytes } = archive;
+  const lineage = lineageOf(timelineOf(request, archive), archive.histories);
+  const [oldest] = inOrder(archive.backups);
+  if (lineage === null || oldest === undefined) return [];
+  const complete = intersect(segmentsOnWay(lineage, segmentBytes), inventory);
+  const timelines = new Set(wayOf(lineage).map(({ timeline }) => timeline));
+  const first = segmentAt(oldest.startLsn, segmentBytes);
+  return [...openItems(database.items)]
+    .filter((open) => timelines.has(open.timeline) && !contains(inventory, open))
+    .filter(({ number }) => number >= first)
+    .filter(({ number }) => !complete.some(({ from, to }) => from <= number && number <= to))
+    .map(({ item }) => item);
+}
+
+/** `started` names the backups that an earlier attempt downloaded, at least in part. */
+export function planDownload(
+  request: RestoreRequest,
+  database: StoredDatabase,
+  started: readonly string[] = [],
+): DownloadPlan | Refusal {
+  const archive = archiveOf(database);
+  const { kind } = request.target.point;
+  const best = chooseBackup(request, archive);
+  if (best.kind === 'refused') {
+    return { code: 'TargetUnreachable', because: best.because + describeUnreadable(database) };
+  }
+  const choice = preferStarted(request, best, archive, started);
+  const candidates = [choice.backup, ...choice.older];
+  const first = Math.min(...candidates.map((b) => segmentAt(b.startLsn, archive.segmentBytes)));
+  const needed = kind === 'immediate' ? [] : fromNumber(choice.segments, first);
+  const available = [...walItems(database.items)].filter(({ item }) => isAvailable(database, item));
+  const segments = available.filter(({ segment }) => segment !== null && contains(needed, segment));
+  // Naming a backup settles which of two histories led to it.
+  const since = request.backup === null ? 0 : choice.backup.timeline;
+  const ancestors = lineageOf(choice.timeline, archive.histories)?.history ?? [];
+  const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
+  const histories = available.filter(
+    ({ file }) => file.kind === 'history' && timelines.includes(file.timeline),
+  );
+  const conflict = findConflict([...histories, ...segments]);
+  if (conflict !== null) return conflict;
+  const because = kind === 'latest' ? whyNotLatest(request, choice, archive) : null;
+  if (because !== null) return { code: 'WalMissing', because };
+  const chains = candidates.flatMap((backup) => chainOf(backup, archive.backups).chain);
+  // A segment can be stored with several compressions.
+  const unique = new Map(segments.map(({ file, item }) => [renderWalFile(file), item]));
+  return {
+    backups: [...new Set(chains.map(({ id }) => id))],
+    segments: [...unique.values()].toSorted(),
+    end: { timeline: choice.timeline, lsn: choice.reach.untilLsn },
+    histories: archive.histories,
+  };
+}
+
+/** A running cluster may upload a newer backup during a long download, which must not restart it. */
+function preferStarted(
+  request: RestoreRequest,
+  best: Chosen,
+  archive: EvidencedArchive,
+  started: readonly string[],
+): Chosen {
+  if (request.target.point.kind !== 'latest') return best;
+  const backups = archive.backups.filter(({ id }) => started.includes(id));
+  const other = chooseBackup(request, { ...archive, backups });
+  if (other.kind === 'refused' || other.timeline !== best.timeline) return best;
+  return other.reach.untilLsn === best.reach.untilLsn ? other : best;
+}
+
+/** Version 0.2.0 let two restored clusters of the same name upload into one folder. */
+function findConflict(files: readonly WalItem[]): Refusal | null {
+  const byName = new Map<string, WalItem>();
+  for (const each of files) {
+    const name = renderWalFile(each.file);
+    const other = byName.get(name) ?? each;
+    byName.set(name, other);
+    if (other.hash === each.hash) continue;
+    return {
+      code: 'SourceAmbiguous',
+      because:
+        `the store has two different versions of ${name} (${other.item} and ${each.item}), so two ` +
+        'clusters wrote to this folder. Identify the objects of the unwanted cluster by their ' +
+        'modification times, and move them out of the store',
+    };
+  }
+  return null;
 }

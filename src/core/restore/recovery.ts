@@ -1,6 +1,13 @@
 /** How a recovery has ended, and what that means to whoever wants the database back. */
-import { nameOfSegment, nextSegment, parseSegment, segmentBefore } from '../archive/wal-files';
-import { furthestLsn, type Lsn } from '../postgres/lsn';
+import {
+  nameOfSegment,
+  nextSegment,
+  parseSegment,
+  segmentBefore,
+  segmentStart,
+} from '../archive/wal-files';
+import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
+import { advance, lossHint } from './later-wal';
 import { isoTime, type RecoveryLog } from './recovery-log';
 import { describeTarget, type RestorePoint, type RestoreTarget } from './target';
 
@@ -41,6 +48,8 @@ export interface RecoverySeen {
   readonly replayed: RestoredTo;
   /** Up to here the archive has WAL, perhaps with holes; null: not known. */
   readonly walEndsAtLsn: Lsn | null;
+  /** As in `ReplayRange`. */
+  readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
 }
 
@@ -152,8 +161,28 @@ const otherwise = ({ log }: RecoverySeen): RecoveryProblem => ({
 });
 
 /** PostgreSQL takes the first record that it cannot read for the end of the WAL, and says no more. */
-const cutShort = (seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null =>
-  damaged(seen, restoredTo) ?? (isEarly(seen, restoredTo) ? missing(seen, restoredTo) : null);
+function cutShort(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
+  const problem =
+    (endsInPadding(seen) ? null : damaged(seen, restoredTo)) ??
+    (isEarly(seen, restoredTo) ? missing(seen, restoredTo) : null);
+  const { redoDoneLsn: lsn } = seen.log;
+  if (problem === null || lsn === null) return problem;
+  const hint = lossHint({ lsn, timeline: seen.target.timeline }, false);
+  return { ...problem, message: `${problem.message}. ${hint}` };
+}
+
+/**
+ * WAL is flushed and streamed in pages, so the copy of an open segment can end within a record.
+ * PostgreSQL then reports the first page of the zero padding as invalid.
+ */
+function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoverySeen): boolean {
+  const zeroPage = /^invalid magic number 0000 in \w+ segment (\w+),.* offset (\d+)$/;
+  const [, name = '', offset] = zeroPage.exec(log.damage ?? '') ?? [];
+  const segment = parseSegment(name, segmentBytes);
+  if (segment === null || openEndLsn === null) return false;
+  const pageLsn = advance(segmentStart(segment.number, segmentBytes), Number(offset));
+  return compareLsn(pageLsn, openEndLsn) >= 0;
+}
 
 function damaged({ log }: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
   if (log.damage === null) return null;

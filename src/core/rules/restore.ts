@@ -205,9 +205,9 @@ function progressText(found: Trial, view: View): string {
     progress.lastCommitAt === null ? '' : `, the last commit is of ${progress.lastCommitAt}`;
   const where = `at ${progress.lsn ?? '?'}${commit}`;
   if (progress.state === 'replaying') return `${server.name} replays WAL up to ${point}: ${where}`;
-  if (progress.state === 'ended') {
-    return `${server.name} has replayed all WAL without coming to ${point}: ${where}; try another point, or go back: ${verb} --undo`;
-  }
   const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
+  if (progress.state === 'ended') {
+    return `${server.name} has replayed all WAL without coming to ${point}: ${where}${remark}; try another point, or go back: ${verb} --undo`;
+  }
   return `${server.name} is restored to ${point}: ${where}${remark}; look: pgswarm psql ${view.spec.cluster}; then ${verb} --accept, ${verb} --undo, or another point`;
 }

@@ -1,161 +1,94 @@
 /**
- * Brings what a restore needs from off site into a folder that looks like the archive volume of the other cluster.
- * It is of no value until all of it is there, and is thrown away after the restore.
+ * Downloads what a restore needs from a store into a folder with the layout of an archive volume.
+ * Restores and drills both use this, and it relies on nothing but the store and the keys.
  */
-import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { type Log } from '../../adapters/log';
 import { type Remote } from '../../adapters/remote/remote';
-import { parseSegment, segmentAt, SEGMENT_BYTES_DEFAULT } from '../../core/archive/wal-files';
-import { type Backup } from '../../core/backup/backup';
-import { OperatingError } from '../../core/errors';
-import { PART_BYTES, type Items } from '../../core/remote/parts';
-import { backupsFor } from '../../core/remote/choose';
+import { messageOf, OperatingError } from '../../core/errors';
+import { chooseDatabase, planDownload, type DownloadPlan } from '../../core/remote/choose';
+import { PART_BYTES } from '../../core/remote/parts';
+import { skippedItems } from '../../core/remote/stored-database';
 import { type RestoreOrder } from '../../core/restore/bootstrap';
-import { requireRoom } from '../backup/disk-space';
+import { download, keepOnly, startedBackups, type DownloadOptions } from '../restore/download';
 import { refused } from '../restore/source-archive';
-import { openSegmentsIn } from './open-copy';
-import { unpack } from './packed-backup';
-import { describe, idsIn, walIn } from './remote-retention';
+import { hasCode, StoreReader } from '../restore/store-reader';
 
 export interface Fetching {
   readonly remote: Remote;
-  /** Made anew. */
+  /** Files that an earlier call left here are reused. */
   readonly directory: string;
-  /** Of this database only; absent: of every one that the cluster of this name had. */
-  readonly systemIdentifier?: string | undefined;
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
+  readonly log: Pick<Log, 'warn'>;
 }
 
-/** What is fetched of one database. */
-interface Found {
+export interface Fetched extends Pick<DownloadPlan, 'end' | 'histories'> {
   readonly systemIdentifier: string;
-  readonly base: string;
-  readonly items: Items;
-  readonly backups: readonly Backup[];
 }
 
-export async function fetchArchive(order: RestoreOrder, fetching: Fetching): Promise<void> {
-  const { remote, directory, signal, onProgress } = fetching;
-  await rm(directory, { recursive: true, force: true });
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  const found = await lookFor(order, fetching);
-  const wanted = found.map((each) => ({ ...each, names: itemsWanted(each) }));
-  const parts = wanted.reduce((sum, { names, items }) => sum + partsOf(names, items), 0);
-  await requireRoom(directory, {
-    what: `fetching backups and WAL of ${order.remoteOf ?? ''} from off site`,
-    where: 'the archive volume',
-    bytes: parts * PART_BYTES,
-    advice: 'Make the volume larger, or name an earlier or later `backup`',
-  });
-  let done = 0;
-  for (const { names, ...each } of wanted) {
-    for (const item of names) {
-      const percent = Math.floor((100 * done) / parts);
-      onProgress(`fetching from off site: ${percent} % of about ${megabytes(parts)} MB`);
-      await fetchItem(item, each, { remote, directory, signal });
-      done += each.items.get(item)?.whole?.parts ?? 0;
-    }
-    await fetchNewest(each, new Set(names), { remote, directory, signal });
-  }
+/** A running cluster deletes objects between a listing and their download. */
+const RELISTINGS_MAX = 10;
+/** After a longer download, the WAL that arrived in the meantime is fetched once as well. */
+const LISTING_FRESH_MS = 5000;
+const LOGGED_MAX = 10;
+
+export async function fetchArchive(order: RestoreOrder, fetching: Fetching): Promise<Fetched> {
+  fetching.onProgress(`looking for ${order.remoteOf ?? ''} off site`);
+  const startedMs = performance.now();
+  const fetched = await fetchWithRetries(order, fetching);
+  const isFresh = performance.now() - startedMs < LISTING_FRESH_MS;
+  if (isFresh || order.target.point.kind !== 'latest') return fetched;
+  return await fetchWithRetries(order, fetching);
 }
 
-type Place = Pick<Fetching, 'remote' | 'directory' | 'signal'>;
-
-async function fetchItem(
-  item: string,
-  { items, base, systemIdentifier }: Found,
-  { remote, directory, signal }: Place,
-): Promise<void> {
-  const seen = items.get(item);
-  if (seen === undefined) return;
-  const content = remote.get(base, item, seen, signal);
-  const path = join(directory, systemIdentifier, item);
-  if (item.startsWith('backups/')) await unpack(content, path);
-  else await writeIn(path, content);
-}
-
-/**
- * The cluster may be alive and go on copying: then there is more WAL by now, and the segment in use is another one,
- * or was sent anew while it was fetched.
- */
-async function fetchNewest(found: Found, fetched: Set<string>, place: Place): Promise<void> {
-  const { remote, directory, signal } = place;
-  const { base, systemIdentifier } = found;
-  for (let tries = 1; ; tries += 1) {
-    const items = await remote.items(base, signal);
-    for (const item of itemsWanted({ ...found, items })) {
-      if (!fetched.has(item)) await fetchItem(item, { ...found, items }, place);
-      fetched.add(item);
-    }
-    const folder = join(directory, systemIdentifier);
-    await rm(join(folder, 'open'), { recursive: true, force: true });
+/** The store retries each request. Beyond that, a download resumes as long as it makes progress. */
+async function fetchWithRetries(order: RestoreOrder, fetching: Fetching): Promise<Fetched> {
+  let furthest = 0;
+  const onParts = (done: number, total: number): void => {
+    furthest = Math.max(furthest, done);
+    const percent = Math.floor((100 * done) / total);
+    const megabytes = Math.ceil((total * PART_BYTES) / 1024 ** 2);
+    fetching.onProgress(`fetching from off site: ${percent} % of about ${megabytes} MB`);
+  };
+  for (let attempt = 1; ; attempt += 1) {
+    const before = furthest;
     try {
-      for await (const { item, content } of openSegmentsIn(items, { remote, base, signal })) {
-        await writeIn(join(folder, item), content);
-      }
-      return;
+      return await fetchOnce(order, fetching, onParts);
     } catch (error) {
-      const isGone = error instanceof OperatingError && error.code === 'RemoteGone';
-      if (!isGone || tries === TRIES_MAX) throw error;
+      fetching.signal.throwIfAborted();
+      const isTransient = error instanceof OperatingError && error.kind === 'transient';
+      const mayRelist = hasCode(error, 'RemoteGone') && attempt < RELISTINGS_MAX;
+      if (!mayRelist && !(isTransient && furthest > before)) throw error;
+      fetching.log.warn('Resuming the download after an error', { error: messageOf(error) });
     }
   }
 }
 
-const TRIES_MAX = 10;
-
-async function writeIn(path: string, content: Buffer | AsyncIterable<Buffer>): Promise<void> {
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  await writeFile(path, content, { mode: 0o600 });
-}
-
-/** Throws when there is nothing. */
-async function lookFor(
+async function fetchOnce(
   order: RestoreOrder,
-  { remote, signal, onProgress, ...fetching }: Fetching,
-): Promise<readonly Found[]> {
+  { remote, directory, signal, log }: Fetching,
+  onProgress: DownloadOptions['onProgress'],
+): Promise<Fetched> {
   const cluster = order.remoteOf ?? '';
-  onProgress(`looking for ${cluster} off site`);
-  const found: Found[] = [];
-  for (const systemIdentifier of await remote.databases(cluster, signal)) {
-    if (systemIdentifier !== (fetching.systemIdentifier ?? systemIdentifier)) continue;
-    const base = `${cluster}/${systemIdentifier}`;
-    const items = await remote.items(base, signal);
-    const backups = await describeAll({ remote, systemIdentifier, base, items, signal });
-    const needed = backupsFor(order, backups);
-    if (needed.length > 0) found.push({ systemIdentifier, base, items, backups: needed });
+  const readers = await StoreReader.openAll({ remote, cluster, directory, signal });
+  const reader = chooseDatabase(order.backup, readers);
+  if ('because' in reader) throw refused(order, reader.code, reader.because);
+  const { systemIdentifier, unreadable } = reader;
+  await keepOnly(directory, (name) => name === systemIdentifier);
+  await reader.readWalMetadata();
+  for (;;) {
+    await reader.readOpenSegments(order);
+    const plan = planDownload(order, reader, await startedBackups(reader));
+    if ('because' in plan) throw refused(order, plan.code, plan.because);
+    const known = unreadable.size;
+    await download(reader, plan, { signal, onProgress });
+    // An older backup, or another copy of a segment, may replace an unreadable item.
+    if (unreadable.size > known) continue;
+    const skipped = readers.flatMap(skippedItems).map(({ problem }) => problem);
+    if (skipped.length > 0) {
+      const fields = { count: skipped.length, problems: skipped.slice(-LOGGED_MAX) };
+      log.warn('Skipped unreadable or incomplete items in the store', fields);
+    }
+    return { systemIdentifier, end: plan.end, histories: plan.histories };
   }
-  if (found.length > 0) return found;
-  const what = order.backup === null ? 'no backup' : `no backup ${order.backup}`;
-  const because = `there is ${what} of that cluster: look at the place, at \`prefix\`, and at the cluster’s name`;
-  throw refused(order, 'SourceEmpty', because);
 }
-
-async function describeAll(
-  contents: Omit<Parameters<typeof describe>[0], 'items'> & { readonly items: Items },
-): Promise<readonly Backup[]> {
-  const all: Backup[] = [];
-  for (const id of idsIn(contents.items)) {
-    const backup = await describe({ ...contents, items: new Map(contents.items) }, id);
-    if ('method' in backup) all.push(backup);
-  }
-  return all;
-}
-
-/** Whole backups, every history, and all WAL from the first of them on, on every timeline. */
-function itemsWanted({ items, backups }: Found): readonly string[] {
-  const first = Math.min(
-    ...backups.map(({ wal }) => segmentAt(wal?.startLsn ?? '0/0', SEGMENT_BYTES_DEFAULT)),
-  );
-  const wal = [...walIn(items)].filter(({ stored: { file } }) => {
-    if (file.kind === 'history') return true;
-    const segment = parseSegment(file.segment, SEGMENT_BYTES_DEFAULT);
-    return segment !== null && segment.number >= first;
-  });
-  return [...backups.map(({ id }) => `backups/${id}`), ...wal.map(({ item }) => item)];
-}
-
-const partsOf = (names: readonly string[], items: Items): number =>
-  names.reduce((sum, name) => sum + (items.get(name)?.whole?.parts ?? 0), 0);
-
-const megabytes = (parts: number): number => Math.ceil((parts * PART_BYTES) / 1024 ** 2);

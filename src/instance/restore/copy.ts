@@ -5,10 +5,12 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
+import { OperatingError } from '../../core/errors';
 import { type Archive } from '../archive/archive';
 import { type RecoverySource } from '../archive/recovery-source';
 import { type Lease } from '../backup/catalogue';
 import { materialise } from '../backup/unpack';
+import { compareWithManifest } from '../backup/verify';
 import { CopiedWal } from './copied-wal';
 import { type RestorePlan } from './plan';
 import { openScratch, type Scratch } from './scratch';
@@ -33,6 +35,13 @@ export interface Copy {
   readonly materialise: (signal: AbortSignal, say: (words: string) => void) => Promise<void>;
 }
 
+interface CopyOrder {
+  readonly plan: RestorePlan;
+  readonly lease: Lease;
+  /** Whether to check the backup against its manifest, as a restore into a new cluster does. */
+  readonly shouldVerify: boolean;
+}
+
 const NAME = 'copy';
 
 /** Everything in here is rubbish when the instance manager starts. */
@@ -41,7 +50,7 @@ export const scratchFolder = (volume: string): string => join(volume, 'scratch')
 /** Lends a place for a copy of this backup, with a source of WAL for it. */
 export async function withCopy<T>(
   place: CopyPlace,
-  { plan, lease }: { readonly plan: RestorePlan; readonly lease: Lease },
+  { plan, lease, shouldVerify }: CopyOrder,
   work: (copy: Copy) => Promise<T>,
 ): Promise<T> {
   const { volume, runDirectory, walCommand, binDirectory, log } = place;
@@ -68,6 +77,13 @@ export async function withCopy<T>(
           scratch: await unpackingFolder(scratch),
           isThrowaway: true,
         });
+        const damage = shouldVerify
+          ? await compareWithManifest(scratch.dataDirectory, { binDirectory, signal })
+          : null;
+        if (damage !== null) {
+          const message = `could not verify the backup against its manifest: ${damage}. Take a new backup`;
+          throw new OperatingError('refused', 'BackupDamaged', message);
+        }
         await copied.prepareAll();
       },
     });

@@ -35,8 +35,6 @@ import { lookingIntoWal } from './wal-records';
 interface NewClusterOptions extends FillOptions {
   /** Where the other cluster's archive is mounted. */
   readonly source: string;
-  /** Brings it from off site into a folder; returns that folder. */
-  readonly fetch: (options: FillOptions) => Promise<string>;
   /** A directory on the data volume, of no value at any time. */
   readonly spoolDirectory: string;
   /** What the data needs to be read. */
@@ -64,32 +62,36 @@ export function restoring(
   const { parameters = {} } = state.values.assignment?.settings ?? {};
   const libraries = parameters['shared_preload_libraries'];
   return async (options) => {
-    await restoreDirectory(order, {
+    const common = {
       ...options,
-      source: environment.sourceVolume,
-      fetch: async ({ signal, onProgress }) => {
-        const { remote: spec } = state.values.assignment?.settings.archive ?? {};
-        if (spec === undefined) throw refused(order, 'RemoteMissing', 'the spec names no place');
-        const { secretsDirectory, remoteVolume: volume } = environment;
-        const remote = await openRemote({ spec, secretsDirectory, volume });
-        const directory = join(environment.archiveVolume, 'fetched');
-        await fetchArchive(order, { remote, directory, signal, onProgress });
-        return directory;
-      },
       spoolDirectory: join(spoolFolder(environment.dataVolume), 'restore'),
       parameters: libraries === undefined ? {} : { shared_preload_libraries: libraries },
       log,
-    });
+    };
+    const directory = join(environment.archiveVolume, 'fetched');
+    if (order.remoteOf === undefined) {
+      await restoreDirectory(order, { ...common, source: environment.sourceVolume });
+    } else {
+      const { remote: spec } = state.values.assignment?.settings.archive ?? {};
+      if (spec === undefined) throw refused(order, 'RemoteMissing', 'the spec names no place');
+      const { secretsDirectory, remoteVolume: volume } = environment;
+      const remote = await openRemote({ spec, secretsDirectory, volume });
+      const { end } = await fetchArchive(order, { ...options, remote, directory, log });
+      // The download omits backups, so `current` could resolve to a different timeline there.
+      const target = { ...order.target, timeline: end.timeline };
+      await restoreDirectory({ ...order, target }, { ...common, source: directory });
+    }
+    // After a failure the download is kept for the next attempt.
+    await rm(directory, { recursive: true, force: true });
   };
 }
 
 /** Fills an empty directory; its content is durable when this returns. */
 async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions): Promise<void> {
   const { directory, spoolDirectory, binDirectory, signal, log } = options;
-  const fetched = order.remoteOf === undefined ? null : await options.fetch(options);
   options.onProgress(`looking into ${describeSource(order)}`);
   const archive = await SourceArchive.find(order, {
-    directory: fetched ?? options.source,
+    directory: options.source,
     spoolDirectory: join(spoolDirectory, 'wal'),
     log,
   });
@@ -107,7 +109,6 @@ async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions)
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   } finally {
     await rm(spoolDirectory, { recursive: true, force: true });
-    if (fetched !== null) await rm(fetched, { recursive: true, force: true });
   }
 }
 
@@ -145,13 +146,13 @@ async function restoreWith(backup: string, plan: RestorePlan, attempt: Attempt):
     log,
   });
   const socket = join(machine.socketDirectory, 'source.sock');
-  const { timeline } = plan.target;
+  const { segments } = plan.wal;
   const copied = new CopiedWal(directory);
   const prepare = async (path: string, name: string): Promise<void> =>
     await copied.prepare(path, name);
   try {
     await copied.prepareAll();
-    const recovery = await archive.serving({ socket, timeline, prepare }, async () => {
+    const recovery = await archive.serving({ socket, segments, prepare }, async () => {
       return await server.recover(recoveryOrder(plan, socket, options), signal);
     });
     if (recovery.problem === null) await server.keep();
@@ -193,13 +194,14 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
 }
 
 function recoveryOrder(
-  { target, walEndsAtLsn, isBehindAll }: RestorePlan,
+  { target, walEndsAtLsn, openEndLsn, isBehindAll }: RestorePlan,
   socket: string,
   { machine, parameters, onProgress }: NewClusterOptions,
 ): RecoveryOrder {
   return {
     target: { ...target, action: 'promote' },
     walEndsAtLsn,
+    openEndLsn,
     isBehindAll,
     parameters,
     isKept: true,

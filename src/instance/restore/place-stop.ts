@@ -93,6 +93,10 @@ function behindAll(request: RestoreRequest, place: Place): Placed {
     const because = `${asked} is not in the WAL: it was not ${what} between the first backup and ${untilLsn}`;
     return { kind: 'refused', because };
   }
+  if (hole !== null && target.point.kind === 'lsn') {
+    const caveat = `WAL after ${untilLsn} is not replayed`;
+    return { kind: 'placed', request, caveat, isBehindAll: true };
+  }
   if (hole !== null) {
     const because = `${asked} is not in reach: replay ends at ${untilLsn}, where the archive lacks ${describeRange(hole, segmentBytes)}`;
     return { kind: 'refused', because };

@@ -3,14 +3,19 @@ import { baseBackupsOf } from '../../core/archive/backups';
 import {
   chooseBackup,
   describeRefusal,
-  type Choice,
   type RestorableArchive,
   type RestoreRequest,
 } from '../../core/archive/choose-backup';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
+import {
+  evidenceOfBackups,
+  whyNotLatest,
+  type Chosen,
+  type EvidencedArchive,
+} from '../../core/restore/later-wal';
+import { replayRange } from '../../core/restore/replay-range';
 import { describeTarget, type RestoreTarget } from '../../core/restore/target';
-import { type Archive } from '../archive/archive';
 import { type RecoveryWal } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { placeStop } from './place-stop';
@@ -28,6 +33,10 @@ export interface RestorePlan {
   readonly wal: RecoveryWal;
   /** Up to here there is WAL, perhaps with holes; what is lacking, recovery takes for the end. */
   readonly walEndsAtLsn: Lsn | null;
+  /** As in `ReplayRange`. */
+  readonly openEndLsn: Lsn | null;
+  /** How far replay can get from the first backup. */
+  readonly reachableLsn: Lsn;
   /** What whoever asked for it should know of the point; null: nothing. */
   readonly caveat: string | null;
   /**
@@ -38,7 +47,7 @@ export interface RestorePlan {
 }
 
 export interface RestoreSources {
-  readonly archive: Pick<Archive, 'contents'>;
+  readonly archive: { contents(): Promise<Omit<EvidencedArchive, 'backups'> | null> };
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
   /** Absent: nobody looks into the WAL beforehand. */
   readonly records?: WalReader;
@@ -48,7 +57,7 @@ export interface RestoreSources {
 
 /**
  * Throws `TargetUnreachable` when no backup leads there, `TargetNotReached` when it is not in the WAL;
- * with what can be reached instead.
+ * with what can be reached instead. Throws `WalMissing` if replaying all WAL would omit later commits.
  */
 export async function planRestore(
   request: RestoreRequest,
@@ -59,8 +68,11 @@ export async function planRestore(
     const message = 'the instance manager does not know its database yet: try again';
     throw new OperatingError('transient', 'NoDatabase', message);
   }
-  const world = { ...contents, backups: baseBackupsOf(backups) };
+  const evidence = [...(contents.evidence ?? []), ...evidenceOfBackups(backups)];
+  const world = { ...contents, backups: baseBackupsOf(backups), evidence };
   const choice = choose(request, world);
+  const { kind } = request.target.point;
+  if (kind === 'latest') requireAllWal(request, choice, world);
   if (records === undefined) return planOf(request, choice, world, choice.caveat);
   const placed = await placeStop(request, {
     choice,
@@ -72,11 +84,17 @@ export async function planRestore(
     const because = describeRefusal(placed.because, request, world);
     throw unreachable(request.target, because, 'TargetNotReached');
   }
+  if (kind === 'time' && placed.isBehindAll === true) requireAllWal(request, choice, world);
   const plan = planOf(placed.request, choose(placed.request, world), world, placed.caveat);
   return { ...plan, isBehindAll: placed.isBehindAll === true };
 }
 
-type Chosen = Extract<Choice, { kind: 'chosen' }>;
+function requireAllWal(request: RestoreRequest, choice: Chosen, world: EvidencedArchive): void {
+  const because = whyNotLatest(request, choice, world);
+  if (because === null) return;
+  const message = `could not restore to ${describeTarget(request.target)}: ${because}`;
+  throw new OperatingError('refused', 'WalMissing', message);
+}
 
 function choose(request: RestoreRequest, world: RestorableArchive): Chosen {
   const choice = chooseBackup(request, world);
@@ -87,14 +105,16 @@ function choose(request: RestoreRequest, world: RestorableArchive): Chosen {
 function planOf(
   { target }: RestoreRequest,
   choice: Chosen,
-  { segmentBytes, histories }: RestorableArchive,
+  archive: RestorableArchive,
   caveat: string | null,
 ): RestorePlan {
-  const { backup, older, timeline, segments, walEndsAtLsn } = choice;
+  const { segmentBytes, histories } = archive;
+  const { backup, older, timeline, reach } = choice;
+  const { segments, ...ends } = replayRange(target, choice, archive);
   const wal = { segmentBytes, segments, histories };
   const ids = [backup, ...older].map(({ id }) => id);
-  const way = { backups: ids, target: { ...target, timeline }, wal, walEndsAtLsn };
-  return { ...way, caveat, isBehindAll: false };
+  const way = { backups: ids, target: { ...target, timeline }, wal, ...ends };
+  return { ...way, reachableLsn: reach.untilLsn, caveat, isBehindAll: false };
 }
 
 const unreachable = (

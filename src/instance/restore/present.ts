@@ -3,12 +3,14 @@ import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { SWITCH_WAL, type SwitchRow } from '../../adapters/postgres/sql';
 import { closeSegmentOf } from '../../adapters/postgres/upstream-check';
-import { messageOf } from '../../core/errors';
+import { type WalEnd } from '../../core/archive/behind';
+import { parseSegment, SEGMENT_BYTES_DEFAULT, segmentEnd } from '../../core/archive/wal-files';
+import { messageOf, OperatingError } from '../../core/errors';
 import { type PostgresReport, type Upstream } from '../../core/protocol';
 import { type Archive } from '../archive/archive';
 
 export interface PresentOptions {
-  readonly archive: Pick<Archive, 'untilArchived'>;
+  readonly archive: Pick<Archive, 'untilArchived' | 'database'>;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
   /** Whom this server follows as a standby; null when unknown. */
   readonly upstream: () => Upstream | null;
@@ -45,6 +47,19 @@ export class Present {
       log.warn('The segment in use cannot be closed', { error: messageOf(error) });
     }
     return null;
+  }
+
+  /** Switches the primary to a new segment, and returns a position after all of its commits so far. */
+  async position(): Promise<WalEnd> {
+    const segmentBytes = this.#options.archive.database?.segmentBytes ?? SEGMENT_BYTES_DEFAULT;
+    try {
+      const segment = parseSegment((await this.#closeSegment())?.file ?? '', segmentBytes);
+      if (segment === null) throw new Error('this server is not connected to a primary');
+      return { timeline: segment.timeline, lsn: segmentEnd(segment.number, segmentBytes) };
+    } catch (error) {
+      const message = `could not get the WAL position of the primary: ${messageOf(error)}. Repeat the drill when the primary is running`;
+      throw new OperatingError('transient', 'PositionUnknown', message, error);
+    }
   }
 
   async #closeSegment(): Promise<SwitchRow | null> {

@@ -6,13 +6,15 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openRemote, type RemotePlace } from '../../adapters/remote/remote';
 import { type Log } from '../../adapters/log';
+import { type WalEnd } from '../../core/archive/behind';
 import { OperatingError } from '../../core/errors';
 import { type RemoteSpec } from '../../core/remote/spec';
 import { type TrialOrder } from '../../core/restore/trial';
 import { type Archive } from '../archive/archive';
 import { fetchArchive } from '../remote/fetch-archive';
+import { requirePosition, untilCaughtUp } from './catch-up';
 import { scratchFolder } from './copy';
-import { SourceArchive } from './source-archive';
+import { refused, SourceArchive } from './source-archive';
 
 export interface RemoteSourceOptions extends Omit<RemotePlace, 'spec'> {
   readonly cluster: string;
@@ -25,6 +27,8 @@ export interface RemoteSourceOptions extends Omit<RemotePlace, 'spec'> {
 interface Using {
   /** undefined: the spec has none any more. */
   readonly spec: RemoteSpec | undefined;
+  /** The position that the download must reach; null if there is no such requirement. */
+  readonly primary: WalEnd | null;
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
 }
@@ -33,7 +37,7 @@ interface Using {
 export async function withRemoteSource<T>(
   { target, backup }: Pick<TrialOrder, 'target' | 'backup'>,
   options: RemoteSourceOptions,
-  { spec, signal, onProgress }: Using,
+  { spec, primary, signal, onProgress }: Using,
   work: (source: SourceArchive) => Promise<T>,
 ): Promise<T> {
   const { cluster, room, archive, log, ...place } = options;
@@ -46,9 +50,14 @@ export async function withRemoteSource<T>(
   const spoolDirectory = join(scratchFolder(room), 'fetched-wal');
   try {
     const remote = await openRemote({ ...place, spec });
-    // An earlier cluster of this name may have left its copies there.
-    const { systemIdentifier } = archive.database ?? {};
-    await fetchArchive(order, { remote, directory, systemIdentifier, signal, onProgress });
+    await untilCaughtUp(async () => {
+      const fetched = await fetchArchive(order, { remote, directory, signal, onProgress, log });
+      if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {
+        const because = `the only usable backups belong to an earlier cluster of this name (database ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
+        throw refused(order, 'SourceEmpty', because);
+      }
+      if (primary !== null) requirePosition(fetched.end, primary, fetched.histories);
+    }, signal);
     return await work(await SourceArchive.find(order, { directory, spoolDirectory, log }));
   } finally {
     for (const each of [directory, spoolDirectory]) {

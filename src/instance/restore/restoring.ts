@@ -20,6 +20,7 @@ import { requireRoom } from '../backup/disk-space';
 import { bytesOfChain } from '../backup/unpack';
 import { planRestore, type RestorePlan } from './plan';
 import { type Present } from './present';
+import { findEarlyEnd } from './replay-end';
 import { lookingIntoWal } from './wal-records';
 import { readRestoreNote } from './in-place';
 import { INVALID_DATABASES, OBSERVE_RECOVERY, type RecoveryRow } from './recovery-sql';
@@ -170,7 +171,8 @@ export class Restoring implements Worker {
     const state = row.is_recovering ? 'replaying' : 'reached';
     const remark = state === 'reached' ? await this.#remark() : '';
     const said = remark === '' ? {} : { remark };
-    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...said };
+    const early = state === 'reached' ? await findEarlyEnd(this.#options, row.timeline) : null;
+    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...said, ...early };
     if (JSON.stringify(this.#progress) !== before) onChange();
   }
 }

@@ -4,6 +4,7 @@
  */
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { readText } from '../../adapters/postgres/durable-files';
 import { killProcessesIn } from '../../adapters/postgres/processes';
 import { OperatingError } from '../../core/errors';
@@ -32,7 +33,7 @@ export async function removeScratch({ folder, dataDirectory }: Scratch): Promise
 
 /** At the start of the instance manager: nothing in there is wanted any more. */
 export async function clearScratch(parent: string): Promise<void> {
-  for (const name of await readdir(parent).catch(() => [])) {
+  for (const name of await readdir(parent).catch(ifMissing([]))) {
     const folder = join(parent, name);
     await removeScratch({ folder, dataDirectory: join(folder, DATA) });
   }
@@ -45,11 +46,11 @@ export async function clearScratch(parent: string): Promise<void> {
 export async function refuseForeignFiles(dataDirectory: string): Promise<void> {
   const own = await realpath(dataDirectory);
   const tablespaces = join(own, 'pg_tblspc');
-  const names = await readdir(tablespaces).catch(() => []);
+  const names = await readdir(tablespaces).catch(ifMissing([]));
   const foreign: string[] = [];
   for (const path of [join(own, 'pg_wal'), ...names.map((name) => join(tablespaces, name))]) {
     if (!(await lstat(path)).isSymbolicLink()) continue;
-    const target = await realpath(path).catch(() => 'nowhere');
+    const target = await realpath(path).catch(ifMissing('nowhere'));
     if (!target.startsWith(own + sep)) foreign.push(`${path.slice(own.length + 1)} → ${target}`);
   }
   const map = ((await readText(join(own, 'tablespace_map'))) ?? '').trim();

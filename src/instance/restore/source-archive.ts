@@ -4,11 +4,11 @@
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { baseBackupsOf } from '../../core/archive/backups';
-import { type RestorableArchive } from '../../core/archive/choose-backup';
-import { inventoryOf } from '../../core/archive/inventory';
-import { renderStoredFile } from '../../core/archive/stored-files';
+import { contains, inventoryOf, type Inventory } from '../../core/archive/inventory';
+import { parseStoredFile, renderStoredFile } from '../../core/archive/stored-files';
 import {
   parseSegment,
   renderWalFile,
@@ -17,11 +17,16 @@ import {
   type Segment,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { belongs } from '../../core/archive/way';
 import { messageOf, OperatingError } from '../../core/errors';
 import { formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
 import { describeSource, type RestoreOrder } from '../../core/restore/bootstrap';
-import { lineageOf, parseTimelineHistory, type Histories } from '../../core/replication/timelines';
+import {
+  evidenceOfFile,
+  withBackupTimelines,
+  type EvidencedArchive,
+  type WalEvidence,
+} from '../../core/restore/later-wal';
+import { parseTimelineHistory, type Histories } from '../../core/replication/timelines';
 import { ArchiveStore } from '../archive/archive-store';
 import { milestonesIn } from '../archive/milestones';
 import { begunSegments, fillUp, type BegunSegment } from '../archive/open-segment';
@@ -45,7 +50,7 @@ export interface SourceOptions {
 
 interface Serving extends Pick<Required<RestorerOptions>, 'prepare'> {
   readonly socket: string;
-  readonly timeline: number;
+  readonly segments: Inventory;
 }
 
 const SYSTEM_IDENTIFIER = /^\d{1,20}$/;
@@ -67,18 +72,20 @@ export class SourceArchive {
     const identifiers = names.filter((name) => SYSTEM_IDENTIFIER.test(name));
     if (identifiers.length === 0) throw refused(order, 'SourceEmpty', NOT_THERE);
     const found: string[] = [];
+    const newest: string[] = [];
     const broken: BrokenBackup[] = [];
     for (const systemIdentifier of identifiers) {
       const listing = await catalogueOf(systemIdentifier, options).list();
       const base = baseBackupsOf(listing.backups);
       const isNamed = order.backup === null || base.some(({ id }) => id === order.backup);
       if (base.length > 0 && isNamed) found.push(systemIdentifier);
+      newest.push(...base.slice(-1).map(({ id }) => id));
       broken.push(...listing.broken);
     }
     const [only, ...others] = found;
     if (only === undefined) throw refused(order, 'NoBackup', noBackup(order, broken));
     if (others.length === 0) return new SourceArchive(only, options);
-    const choice = `it holds backups of ${found.length} databases, with the system identifiers ${found.join(', ')}: name one of the backups under spec.bootstrap.restore.backup`;
+    const choice = `it holds backups of ${found.length} databases, with the system identifiers ${found.join(', ')}: name one of the backups under spec.bootstrap.restore.backup. The newest of each: ${newest.join(', ')}`;
     throw refused(order, 'SourceAmbiguous', choice);
   }
 
@@ -101,9 +108,11 @@ export class SourceArchive {
   }
 
   /** All WAL that there is, at this moment. */
-  async contents(): Promise<Omit<RestorableArchive, 'backups'>> {
+  async contents(): Promise<Omit<EvidencedArchive, 'backups'>> {
     const segmentBytes = SEGMENT_BYTES_DEFAULT;
     await this.#store.open();
+    // Before the histories are read, which drops corrupt ones from the store's list.
+    const evidence = await this.#evidence();
     await this.#readHistories();
     const segments = [...this.#store.files()].flatMap(
       ({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? [],
@@ -117,7 +126,23 @@ export class SourceArchive {
     const inventory = inventoryOf([...segments, ...ends.map(({ segment }) => segment)]);
     const begun = ends.map(({ segment: { timeline }, lsn, atMs }) => ({ timeline, lsn, atMs }));
     const milestones = [...(await milestonesIn(this.#store, whole, segmentBytes)), ...begun];
-    return { segmentBytes, inventory, begun, histories: this.#histories, milestones };
+    const { backups } = await this.catalogue.list();
+    const histories = withBackupTimelines(this.#histories, baseBackupsOf(backups));
+    return { segmentBytes, inventory, begun, histories, milestones, evidence };
+  }
+
+  async #evidence(): Promise<readonly WalEvidence[]> {
+    const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(ifMissing([]));
+    return [
+      ...corrupt
+        .flatMap((name) => parseStoredFile(name)?.file ?? [])
+        .map((file) =>
+          evidenceOfFile(file, `${renderWalFile(file)} is corrupt`, SEGMENT_BYTES_DEFAULT),
+        ),
+      ...[...this.#store.files()]
+        .filter(({ file }) => file.kind !== 'segment')
+        .map(({ file }) => evidenceOfFile(file, `the archive lists ${renderWalFile(file)}`, 0)),
+    ];
   }
 
   /** Writes a file to a path; false when it is not there. */
@@ -138,14 +163,12 @@ export class SourceArchive {
   }
 
   /** Answers a restore_command at a socket while `work` goes on; what leads elsewhere is not handed out. */
-  async serving<T>({ socket, timeline, prepare }: Serving, work: () => Promise<T>): Promise<T> {
-    const lineage = lineageOf(timeline, this.#histories) ?? { timeline, history: [] };
+  async serving<T>({ socket, segments, prepare }: Serving, work: () => Promise<T>): Promise<T> {
     const restorer = new Restorer({
       store: this.#readable,
       spoolDirectory: this.#spoolDirectory,
       segmentBytes: SEGMENT_BYTES_DEFAULT,
-      belongs: (file) =>
-        isOnWay(file, (segment) => belongs(segment, lineage, SEGMENT_BYTES_DEFAULT)),
+      belongs: (file) => isOnWay(file, (segment) => contains(segments, segment)),
       mayAskPeers: () => false,
       fetchFromPeer: async () => await Promise.resolve('absent'),
       prepare,

@@ -6,6 +6,7 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ifMissing } from '../../adapters/files/missing';
 import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
 import { explainFailure } from '../../adapters/postgres/failures';
@@ -63,6 +64,8 @@ export interface RecoveryOrder {
   readonly isKept?: boolean;
   /** Up to here the archive has WAL, perhaps with holes; null: not known. */
   readonly walEndsAtLsn: Lsn | null;
+  /** As in `ReplayRange`. */
+  readonly openEndLsn?: Lsn | null;
   /** As in `RestorePlan`. */
   readonly isBehindAll?: boolean;
   readonly onProgress?: (progress: RecoveryProgress) => void;
@@ -235,8 +238,8 @@ export class Throwaway {
       const { end, replayed } = await this.#watch(postmaster, order);
       signal.throwIfAborted();
       if (end !== 'exited') await sleep(LOG_SETTLES_MS);
-      const { target, walEndsAtLsn } = order;
-      return { end, log: this.#log, target, replayed, walEndsAtLsn, segmentBytes };
+      const { target, walEndsAtLsn, openEndLsn = null } = order;
+      return { end, log: this.#log, target, replayed, walEndsAtLsn, openEndLsn, segmentBytes };
     } finally {
       signal.removeEventListener('abort', callOff);
     }
@@ -305,7 +308,7 @@ export class Throwaway {
 }
 
 async function emptyDirectory(path: string): Promise<void> {
-  for (const name of await readdir(path).catch(() => [])) {
+  for (const name of await readdir(path).catch(ifMissing([]))) {
     await rm(join(path, name), { recursive: true });
   }
 }

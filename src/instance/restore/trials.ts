@@ -2,8 +2,10 @@
  * Restores on copies, beside the server and of less weight than it: the one that this server is told
  * to make. One that a restart has cut short begins again.
  */
+import { type WalEnd } from '../../core/archive/behind';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type InstanceSettings, type Report } from '../../core/protocol';
+import { findDrillShortfall } from '../../core/restore/drill-position';
 import { type RecoveryProblem } from '../../core/restore/recovery';
 import {
   TEST_TARGET,
@@ -17,6 +19,7 @@ import { type Archive } from '../archive/archive';
 import { type Backups } from '../backup/backups';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { findRoomTrouble } from '../backup/disk-space';
+import { requirePosition, untilCaughtUp } from './catch-up';
 import { scratchFolder, withCopy, type Copy, type CopyPlace } from './copy';
 import { runDrill } from './restore-test';
 import { planRestore, type RestorePlan } from './plan';
@@ -62,7 +65,7 @@ const TRUE = 't';
 export class TrialRestores {
   readonly #options: TrialRestoresOptions;
   #underWay: UnderWay | null = null;
-  #present: Pick<Present, 'archive'> | null = null;
+  #present: Present | null = null;
   #work: TrialWork | null = null;
   /** One after the other: they have the same place. */
   #last: Promise<void>;
@@ -75,8 +78,8 @@ export class TrialRestores {
     });
   }
 
-  /** What is shown in a preview includes what was written until it was asked for. */
-  include(present: Pick<Present, 'archive'>): void {
+  /** Previews and drills include everything that was committed before they started. */
+  include(present: Present): void {
     this.#present = present;
   }
 
@@ -128,46 +131,77 @@ export class TrialRestores {
     const { order, settings, abort } = underWay;
     const watch = setInterval(() => void this.#watchRoom(abort), ROOM_EVERY_MS);
     try {
+      const primary = await this.#primaryPosition(underWay);
       if (order.isRemote !== true) {
         const catalogue = await backups.catalogue();
-        return await this.#tryEach(underWay, { archive, catalogue });
+        return await this.#tryEach(underWay, { archive, catalogue }, primary);
       }
       return await withRemoteSource(
         order,
         { ...remote, room: volume, archive, log },
         {
           spec: settings.archive.remote,
+          primary,
           signal: abort.signal,
           onProgress: this.#telling(order),
         },
         async (source) =>
-          await this.#tryEach(underWay, { archive: source, catalogue: source.catalogue }),
+          await this.#tryEach(underWay, { archive: source, catalogue: source.catalogue }, primary),
       );
     } finally {
       clearInterval(watch);
     }
   }
 
-  /** An older backup is tried when the point may lie before the newer one. */
-  async #tryEach(underWay: UnderWay, { archive, catalogue }: Source): Promise<TrialOutcome> {
+  /** The position that a drill must reach; null for a preview. */
+  async #primaryPosition({ order, abort }: UnderWay): Promise<WalEnd | null> {
+    if (order.kind !== 'drill') return null;
+    const present = this.#present;
+    if (present === null) throw new Error('could not start the drill: the server is starting');
+    return await untilCaughtUp(async () => await present.position(), abort.signal);
+  }
+
+  async #plan(
+    { order, abort }: UnderWay,
+    source: Source,
+    primary: WalEnd | null,
+  ): Promise<RestorePlan> {
+    if (primary !== null) {
+      this.#telling(order)(`waiting for WAL up to ${primary.lsn} to be archived`);
+      return await untilCaughtUp(async () => {
+        const plan = await planRestore(order, source);
+        const end = { timeline: plan.target.timeline, lsn: plan.reachableLsn };
+        requirePosition(end, primary, plan.wal.histories);
+        return plan;
+      }, abort.signal);
+    }
     const { volume, binDirectory } = this.#options;
-    const { order, abort } = underWay;
-    const completeUntilMs =
-      order.kind === 'preview' ? ((await this.#present?.archive()) ?? null) : null;
-    const scratch = scratchFolder(volume);
-    const plan = await lookingIntoWal(
-      { archive, scratch, binDirectory },
-      async (records) => await planRestore(order, { archive, catalogue, records, completeUntilMs }),
+    const completeUntilMs = (await this.#present?.archive()) ?? null;
+    return await lookingIntoWal(
+      { archive: source.archive, scratch: scratchFolder(volume), binDirectory },
+      async (records) => await planRestore(order, { ...source, records, completeUntilMs }),
     );
+  }
+
+  /** An older backup is tried when the point may lie before the newer one. */
+  async #tryEach(
+    underWay: UnderWay,
+    source: Source,
+    primary: WalEnd | null,
+  ): Promise<TrialOutcome> {
+    const { archive, catalogue } = source;
+    const { order, abort } = underWay;
+    const plan = await this.#plan(underWay, source, primary);
+    const shouldVerify = order.kind === 'drill';
     const place = { ...this.#options, archive };
     let outcome: TrialOutcome | null = null;
     for (const backup of plan.backups) {
       abort.signal.throwIfAborted();
       const lease = await catalogue.leaseChain(backup);
       try {
-        outcome = await withCopy(place, { plan, lease }, async (copy) =>
-          order.kind === 'drill'
-            ? await this.#drill(underWay, { plan, backup, copy })
+        outcome = await withCopy(place, { plan, lease, shouldVerify }, async (copy) =>
+          primary !== null
+            ? await this.#drill(underWay, { plan, backup, copy }, primary)
             : await this.#preview(underWay, { plan, backup, copy }),
         );
       } finally {
@@ -187,6 +221,7 @@ export class TrialRestores {
   async #drill(
     { order, settings, abort }: UnderWay,
     { plan, backup, copy }: Attempt,
+    primary: WalEnd,
   ): Promise<TrialOutcome> {
     const { signal } = abort;
     const { timeline } = plan.target;
@@ -207,7 +242,9 @@ export class TrialRestores {
       },
       signal,
     );
-    return { backup, restoredTo, durations, problem };
+    const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
+    const shortfall = findDrillShortfall(end, primary, plan.wal.histories);
+    return { backup, restoredTo, durations, problem: problem ?? shortfall };
   }
 
   async #preview(
@@ -230,10 +267,10 @@ export class TrialRestores {
 
   #recoveryOf(order: TrialOrder, { plan, copy }: Omit<Attempt, 'backup'>): RecoveryOrder {
     const say = this.#telling(order);
-    const { target, walEndsAtLsn, isBehindAll } = plan;
+    const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
     const { restoreCommand } = copy;
     const onProgress: RecoveryOrder['onProgress'] = ({ lsn }) => say(`replayed up to ${lsn}`);
-    return { target, walEndsAtLsn, isBehindAll, restoreCommand, onProgress };
+    return { target, walEndsAtLsn, openEndLsn, isBehindAll, restoreCommand, onProgress };
   }
 
   #telling(order: TrialOrder): (words: string) => void {

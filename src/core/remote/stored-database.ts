@@ -1,0 +1,126 @@
+/** What a store holds of one database, as seen by a restore. */
+import { baseBackupsOf } from '../archive/backups';
+import { inventoryOf } from '../archive/inventory';
+import { folderOf, parseStoredFile, type StoredFile } from '../archive/stored-files';
+import {
+  parseSegment,
+  parseWalFile,
+  renderWalFile,
+  SEGMENT_BYTES_DEFAULT,
+  segmentStart,
+  type Segment,
+} from '../archive/wal-files';
+import { type Backup } from '../backup/backup';
+import { isBackupId } from '../backup/names';
+import { type Histories } from '../replication/timelines';
+import {
+  advance,
+  evidenceOfBackups,
+  evidenceOfFile,
+  withBackupTimelines,
+  type EvidencedArchive,
+  type WalEvidence,
+} from '../restore/later-wal';
+import { type Items } from './parts';
+
+export interface StoredDatabase {
+  readonly systemIdentifier: string;
+  readonly items: Items;
+  /** Every backup with a readable description, even if its data is incomplete. */
+  readonly backups: readonly Backup[];
+  readonly histories: Histories;
+  /** The readable length of each open segment that was downloaded, by item. */
+  readonly openBytes: ReadonlyMap<string, number>;
+  /** The error for each item that was found to be unreadable. */
+  readonly unreadable: ReadonlyMap<string, string>;
+}
+
+export interface WalItem extends StoredFile {
+  readonly item: string;
+  /** Null for history files, backup labels and partial segments. */
+  readonly segment: Segment | null;
+}
+
+export function* walItems(items: Items): Generator<WalItem> {
+  for (const item of items.keys()) {
+    const name = item.slice(item.lastIndexOf('/') + 1);
+    const stored = parseStoredFile(name);
+    if (stored === null || item !== `wal/${folderOf(stored.file)}/${name}`) continue;
+    const segment = parseSegment(renderWalFile(stored.file), SEGMENT_BYTES_DEFAULT);
+    yield { ...stored, item, segment };
+  }
+}
+
+export function* openItems(items: Items): Generator<Pick<WalItem, 'item' | 'file'> & Segment> {
+  for (const item of items.keys()) {
+    if (!item.startsWith('open/')) continue;
+    const name = item.slice('open/'.length);
+    const [file, segment] = [parseWalFile(name), parseSegment(name, SEGMENT_BYTES_DEFAULT)];
+    if (file !== null && segment !== null) yield { item, file, ...segment };
+  }
+}
+
+/** Oldest first: an id starts with the time of the backup. */
+export function backupIds(items: Items): readonly string[] {
+  const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
+  return [...new Set(ids)].filter(isBackupId).toSorted();
+}
+
+export const isAvailable = ({ items, unreadable }: StoredDatabase, item: string): boolean =>
+  items.get(item)?.whole != null && !unreadable.has(item);
+
+export const availableBackups = (database: StoredDatabase): EvidencedArchive['backups'] =>
+  baseBackupsOf(
+    database.backups
+      .filter(({ id }) => isAvailable(database, `backups/${id}`))
+      .map((backup) => ({ ...backup, verification: null })),
+  );
+
+export function archiveOf(database: StoredDatabase): EvidencedArchive {
+  const { items, openBytes, unreadable } = database;
+  const segmentBytes = SEGMENT_BYTES_DEFAULT;
+  const segments: Segment[] = [];
+  const evidence: WalEvidence[] = [];
+  for (const { item, file, segment } of walItems(items)) {
+    const error = unreadable.get(item);
+    if (error !== undefined) evidence.push(evidenceOfFile(file, error, segmentBytes));
+    else if (segment !== null && isAvailable(database, item)) segments.push(segment);
+    // An interrupted upload is normal after a disaster, as long as all earlier WAL is present.
+    else evidence.push(evidenceOfFile(file, `the store lists ${renderWalFile(file)}`, 0));
+  }
+  const begun = [...openItems(items)].flatMap(({ item, file, timeline, number }) => {
+    const [bytes = 0, error] = [openBytes.get(item), unreadable.get(item)];
+    const writtenBytes = error === undefined ? bytes : bytes + 1;
+    evidence.push(evidenceOfFile(file, error ?? `the store lists ${item}`, writtenBytes));
+    if (bytes === 0) return [];
+    segments.push({ timeline, number });
+    return { timeline, lsn: advance(segmentStart(number, segmentBytes), bytes) };
+  });
+  const backups = availableBackups(database);
+  return {
+    segmentBytes,
+    inventory: inventoryOf(segments),
+    begun,
+    backups,
+    histories: withBackupTimelines(database.histories, backups),
+    milestones: [],
+    evidence: [...evidence, ...evidenceOfBackups(database.backups)],
+  };
+}
+
+export interface SkippedItem {
+  readonly item: string;
+  readonly problem: string;
+}
+
+/** The unreadable items and the incomplete uploads. */
+export function skippedItems({ items, unreadable }: StoredDatabase): readonly SkippedItem[] {
+  const problems = new Map(unreadable);
+  for (const [item, { whole }] of items) {
+    if (whole !== null || item.startsWith('open/') || problems.has(item)) continue;
+    problems.set(item, `${item} is incomplete`);
+  }
+  return [...problems]
+    .map(([item, problem]) => ({ item, problem }))
+    .toSorted((a, b) => (a.item < b.item ? -1 : 1));
+}

@@ -1,0 +1,22 @@
+/** Compares where a drill ended with the primary's position when the drill started. */
+import { type WalEnd } from '../archive/behind';
+import { compareLsn } from '../postgres/lsn';
+import { isOnWay, lineageOf, type Histories } from '../replication/timelines';
+import { type RecoveryProblem } from './recovery';
+
+export function findDrillShortfall(
+  reached: WalEnd,
+  primary: WalEnd,
+  histories: Histories,
+): RecoveryProblem | null {
+  const lineage = lineageOf(reached.timeline, histories);
+  const isSameHistory = lineage !== null && isOnWay(primary, lineage);
+  if (isSameHistory && compareLsn(reached.lsn, primary.lsn) >= 0) return null;
+  return {
+    reason: 'RestoreIncomplete',
+    message:
+      `could not restore the latest commits: the copy ends at ${reached.lsn} on timeline ${reached.timeline}, ` +
+      `but the primary was at ${primary.lsn} on timeline ${primary.timeline} when the drill started. ` +
+      'Check the conditions WalArchived and OffSiteCopy, then repeat the drill',
+  };
+}

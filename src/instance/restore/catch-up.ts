@@ -1,0 +1,31 @@
+/** Archiving and uploading are asynchronous, so a drill briefly waits for the primary's latest WAL. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type WalEnd } from '../../core/archive/behind';
+import { OperatingError } from '../../core/errors';
+import { type Histories } from '../../core/replication/timelines';
+import { findDrillShortfall } from '../../core/restore/drill-position';
+
+const GRACE_MS = 60_000;
+const FIRST_DELAY_MS = 250;
+const DELAY_MAX_MS = 8000;
+const RETRIED = new Set(['PositionUnknown', 'RestoreIncomplete', 'WalMissing']);
+
+/** The grace period starts at the first failure, because the first attempt may download for hours. */
+export async function untilCaughtUp<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  let deadlineMs: number | undefined;
+  for (let delayMs = FIRST_DELAY_MS; ; delayMs = Math.min(2 * delayMs, DELAY_MAX_MS)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      deadlineMs ??= performance.now() + GRACE_MS;
+      const isRetried = error instanceof OperatingError && RETRIED.has(error.code);
+      if (!isRetried || performance.now() >= deadlineMs) throw error;
+    }
+    await sleep(delayMs, undefined, { signal });
+  }
+}
+
+export function requirePosition(reached: WalEnd, primary: WalEnd, histories: Histories): void {
+  const problem = findDrillShortfall(reached, primary, histories);
+  if (problem !== null) throw new OperatingError('refused', problem.reason, problem.message);
+}

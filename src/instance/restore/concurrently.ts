@@ -1,0 +1,22 @@
+/** Each download holds one part in memory. */
+const CONCURRENCY = 8;
+
+/**
+ * Runs `work` for every item. After a failure it starts nothing new, and throws only when the running
+ * calls have finished, so that the caller can safely retry or clean up.
+ */
+export async function concurrently<Item>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const queue = items.values();
+  const errors: unknown[] = [];
+  const drain = async (): Promise<void> => {
+    for (const item of queue) {
+      if (errors.length > 0) return;
+      await work(item).catch((error: unknown) => errors.push(error));
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, drain));
+  if (errors.length > 0) throw errors[0];
+}

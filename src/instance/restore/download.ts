@@ -1,0 +1,127 @@
+/**
+ * Downloads the backups and segments of a plan, keeping what earlier attempts have fetched. The parts
+ * of a backup are collected in `parts/<id>/` and deleted one by one while it is unpacked, so that the
+ * backup needs its disk space only once.
+ */
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
+import { syncDirectory as syncPath } from '../../adapters/postgres/durable-files';
+import { type DownloadPlan } from '../../core/remote/choose';
+import { PART_BYTES, type Part } from '../../core/remote/parts';
+import { requireRoom } from '../backup/disk-space';
+import { unpack } from '../remote/packed-backup';
+import { concurrently } from './concurrently';
+import { partsOf, writeAtomically, type StoreReader } from './store-reader';
+
+export interface DownloadOptions {
+  readonly signal: AbortSignal;
+  /** Called after each download, with counts of parts that include earlier attempts. */
+  readonly onProgress: (done: number, total: number) => void;
+}
+
+const namesIn = async (folder: string): Promise<readonly string[]> =>
+  await readdir(folder).catch(ifMissing([]));
+
+export const startedBackups = async ({ folder }: StoreReader): Promise<readonly string[]> => [
+  ...(await namesIn(join(folder, 'backups'))),
+  ...(await namesIn(join(folder, 'parts'))),
+];
+
+/** Removes the other entries of a folder, and returns the names that remain. */
+export async function keepOnly(
+  folder: string,
+  isWanted: (name: string) => boolean,
+): Promise<readonly string[]> {
+  const names = await namesIn(folder);
+  for (const name of names) {
+    if (!isWanted(name)) await rm(join(folder, name), { recursive: true, force: true });
+  }
+  return names.filter(isWanted);
+}
+
+/** Items that turn out to be unreadable are recorded in the reader. */
+export async function download(
+  reader: StoreReader,
+  plan: DownloadPlan,
+  { signal, onProgress }: DownloadOptions,
+): Promise<void> {
+  const { folder, items } = reader;
+  const count = (ids: readonly string[], segments: readonly string[]): number =>
+    [...ids.map((id) => `backups/${id}`), ...segments].reduce(
+      (sum, item) => sum + (items.get(item)?.whole?.parts ?? 0),
+      0,
+    );
+  await rm(join(folder, 'unpacking'), { recursive: true, force: true });
+  const complete = await keepOnly(join(folder, 'backups'), (id) => plan.backups.includes(id));
+  const backups = plan.backups.filter((id) => !complete.includes(id));
+  await keepOnly(join(folder, 'parts'), (id) => backups.includes(id));
+  const segments = await missingSegments(folder, plan.segments);
+  const total = count(plan.backups, plan.segments);
+  let done = total - count(backups, segments);
+  for (const id of backups) done += (await namesIn(join(folder, 'parts', id))).length;
+  await requireRoom(folder, {
+    what: 'downloading the backup and WAL',
+    where: 'the archive volume',
+    bytes: (total - done) * PART_BYTES,
+    advice: 'Enlarge the volume, or name a different `backup`',
+  });
+  const advance = (parts: number): void => {
+    done = Math.min(done + parts, total);
+    onProgress(done, total);
+  };
+  for (const id of backups) await downloadBackup(reader, id, signal, () => advance(1));
+  await concurrently(segments, async (item) => {
+    await reader.withRun(item, async (run) => {
+      await writeAtomically(join(folder, item), reader.read(item, run));
+      advance(run.parts);
+    });
+  });
+}
+
+/** Also removes segments that were downloaded for a different target. */
+async function missingSegments(folder: string, wanted: readonly string[]): Promise<string[]> {
+  const missing = new Set(wanted);
+  for (const group of await namesIn(join(folder, 'wal'))) {
+    if (group === 'histories') continue;
+    const itemOf = (name: string): string => `wal/${group}/${name}`;
+    const kept = await keepOnly(join(folder, 'wal', group), (name) => missing.has(itemOf(name)));
+    for (const name of kept) missing.delete(itemOf(name));
+  }
+  return [...missing];
+}
+
+async function downloadBackup(
+  reader: StoreReader,
+  id: string,
+  signal: AbortSignal,
+  onPart: () => void,
+): Promise<void> {
+  const item = `backups/${id}`;
+  const spool = join(reader.folder, 'parts', id);
+  const pathOf = ({ run, index }: Part): string => join(spool, `${run}-${index}`);
+  await reader.withRun(item, async (run) => {
+    const parts = partsOf(item, run);
+    const present = new Set(await namesIn(spool));
+    await concurrently(parts, async (part) => {
+      if (present.has(basename(pathOf(part)))) return;
+      await writeAtomically(pathOf(part), await reader.readPart(part));
+      onPart();
+    });
+    const [unpacking, target] = [join(reader.folder, 'unpacking'), join(reader.folder, item)];
+    await rm(unpacking, { recursive: true, force: true });
+    await unpack(consume(parts.map(pathOf), signal), unpacking);
+    const names = ['.', ...(await readdir(unpacking, { recursive: true }))];
+    await concurrently(names, async (name) => await syncPath(join(unpacking, name)));
+    await mkdir(dirname(target), { recursive: true, mode: 0o700 });
+    await rename(unpacking, target);
+  });
+  await rm(spool, { recursive: true, force: true });
+}
+
+async function* consume(paths: readonly string[], signal: AbortSignal): AsyncGenerator<Buffer> {
+  for (const path of paths) {
+    yield await readFile(path, { signal });
+    await rm(path);
+  }
+}

@@ -1,0 +1,33 @@
+/** Checks that a restore in place to "latest" replayed all the WAL that its plan counted on. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readControlFields } from '../../adapters/postgres/control-data';
+import { segmentBefore } from '../../core/archive/wal-files';
+import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
+import { lossHint } from '../../core/restore/later-wal';
+import { type RestoreProgress } from '../../core/restore/task';
+import { dataDirectory } from '../volume/volume';
+import { readRestoreNote } from './in-place';
+
+/**
+ * `timeline` is the one that the promoted copy started. Its history file records where replay ended,
+ * whereas pg_last_wal_replay_lsn() does not survive a restart.
+ */
+export async function findEarlyEnd(
+  { volume, binDirectory }: { readonly volume: string; readonly binDirectory: string },
+  timeline: number | null,
+): Promise<Pick<RestoreProgress, 'state' | 'remark'> | null> {
+  const note = await readRestoreNote(volume);
+  if (note?.target.point.kind !== 'latest' || note.walEndsAtLsn === null) return null;
+  const directory = dataDirectory(volume);
+  const history = await readFile(join(directory, 'pg_wal', historyFile(timeline ?? 0)), 'utf8');
+  const end = parseTimelineHistory(history).at(-1);
+  if (end === undefined) throw new Error('could not find the end of replay: empty history file');
+  if (end.endLsn === note.walEndsAtLsn) return null;
+  const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
+  if (segmentBefore(end.endLsn, bytes) >= segmentBefore(note.walEndsAtLsn, bytes)) return null;
+  const remark =
+    `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +
+    `${note.walEndsAtLsn}. ${lossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
+  return { state: 'ended', remark };
+}

@@ -1,0 +1,215 @@
+/**
+ * Reads one database of a store into a folder with the layout of an archive volume. An item that is
+ * damaged or needs an unknown key is recorded as unreadable; the planner decides whether that matters.
+ */
+import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { buffer, text } from 'node:stream/consumers';
+import { promisify } from 'node:util';
+import { gunzip } from 'node:zlib';
+import { type Remote } from '../../adapters/remote/remote';
+import { type RestoreRequest } from '../../core/archive/choose-backup';
+import { SEGMENT_BYTES_DEFAULT } from '../../core/archive/wal-files';
+import { type Backup } from '../../core/backup/backup';
+import { parseBackup } from '../../core/backup/backup-json';
+import { messageOf, OperatingError } from '../../core/errors';
+import { chooseOpenSegments } from '../../core/remote/choose';
+import { type Items, type ItemSeen, type Part } from '../../core/remote/parts';
+import {
+  backupIds,
+  isAvailable,
+  walItems,
+  type StoredDatabase,
+  type WalItem,
+} from '../../core/remote/stored-database';
+import { parseTimelineHistory, type Histories } from '../../core/replication/timelines';
+import { expand } from '../archive/expand';
+import { concurrently } from './concurrently';
+
+export interface StoreLocation {
+  readonly remote: Remote;
+  readonly cluster: string;
+  /** Receives one folder for each database. */
+  readonly directory: string;
+  readonly signal: AbortSignal;
+}
+
+type Run = NonNullable<ItemSeen['whole']>;
+
+export const hasCode = (error: unknown, ...codes: readonly string[]): boolean =>
+  error instanceof OperatingError && codes.includes(error.code);
+
+const isUnreadable = (error: unknown): boolean =>
+  hasCode(error, 'RemoteKeyMissing', 'RemoteDamaged');
+
+const damaged = (item: string, cause: string): OperatingError =>
+  new OperatingError('refused', 'RemoteDamaged', `${item} is damaged: ${cause}`);
+
+export const partsOf = (item: string, { run, parts }: Run): readonly Part[] =>
+  Array.from({ length: parts }, (_, index) => ({ item, run, index, isLast: index === parts - 1 }));
+
+export class StoreReader implements StoredDatabase {
+  readonly systemIdentifier: string;
+  readonly folder: string;
+  readonly backups: Backup[] = [];
+  readonly openBytes = new Map<string, number>();
+  readonly unreadable = new Map<string, string>();
+  items: Items = new Map();
+  histories: Histories = {};
+  readonly #location: StoreLocation;
+  readonly #base: string;
+
+  /** Lists every database of the cluster, and reads the descriptions of its backups. */
+  static async openAll(location: StoreLocation): Promise<readonly StoreReader[]> {
+    const identifiers = await location.remote.databases(location.cluster, location.signal);
+    const readers = identifiers.toSorted().map((each) => new StoreReader(location, each));
+    for (const reader of readers) await reader.#list();
+    return readers;
+  }
+
+  private constructor(location: StoreLocation, systemIdentifier: string) {
+    this.#location = location;
+    this.#base = `${location.cluster}/${systemIdentifier}`;
+    this.systemIdentifier = systemIdentifier;
+    this.folder = join(location.directory, systemIdentifier);
+  }
+
+  /** Downloads the history files, and tells damaged segments from interrupted uploads. */
+  async readWalMetadata(): Promise<void> {
+    const histories = join(this.folder, 'wal', 'histories');
+    await rm(histories, { recursive: true, force: true });
+    await mkdir(histories, { recursive: true, mode: 0o700 });
+    await concurrently([...walItems(this.items)], async (wal) => {
+      if (!isAvailable(this, wal.item)) await this.#checkIncomplete(wal.item);
+      else if (wal.file.kind === 'history') await this.#readHistory(wal);
+    });
+  }
+
+  async readOpenSegments(request: RestoreRequest): Promise<void> {
+    await rm(join(this.folder, 'open'), { recursive: true, force: true });
+    this.openBytes.clear();
+    for (const item of chooseOpenSegments(request, this)) await this.#readOpenSegment(item);
+  }
+
+  /** Calls `read` with each complete run of an item until one is readable. */
+  async withRun(item: string, read: (run: Run) => Promise<void>): Promise<void> {
+    const { whole = null, alternatives = [] } = this.items.get(item) ?? {};
+    let problem = `${item} is missing or incomplete`;
+    for (const run of whole === null ? [] : [whole, ...alternatives]) {
+      try {
+        await read(run);
+        return;
+      } catch (error) {
+        if (!isUnreadable(error)) throw error;
+        problem = messageOf(error);
+      }
+    }
+    this.unreadable.set(item, problem);
+  }
+
+  async readPart(part: Part): Promise<Buffer> {
+    const { remote, signal } = this.#location;
+    signal.throwIfAborted();
+    return await remote.getPart(this.#base, part, signal);
+  }
+
+  async *read(item: string, run: Run): AsyncGenerator<Buffer> {
+    for (const part of partsOf(item, run)) yield await this.readPart(part);
+  }
+
+  async #list(): Promise<void> {
+    this.items = await this.#location.remote.items(this.#base, this.#location.signal);
+    await concurrently(backupIds(this.items), async (id) => {
+      const item = `about/${id}`;
+      await this.withRun(item, async (run) => {
+        const backup = parseBackup(await text(this.read(item, run)));
+        if (typeof backup === 'string') throw damaged(item, backup);
+        if (backup.id !== id) throw damaged(item, `it describes backup ${backup.id}`);
+        this.backups.push(backup);
+      });
+    });
+    this.backups.sort((a, b) => Date.parse(a.stoppedAt) - Date.parse(b.stoppedAt));
+  }
+
+  async #readHistory(stored: WalItem): Promise<void> {
+    const path = join(this.folder, stored.item);
+    const destination = `${path}.text`;
+    await this.withRun(stored.item, async (run) => {
+      await writeFile(path, await buffer(this.read(stored.item, run)), { mode: 0o600 });
+      const flaw = await expand({ path, stored, destination, segmentBytes: SEGMENT_BYTES_DEFAULT });
+      if (flaw !== null) throw damaged(stored.item, flaw);
+      const history = parseTimelineHistory(await readFile(destination, 'utf8'));
+      this.histories = { ...this.histories, [stored.file.timeline]: history };
+      await rm(destination);
+    });
+  }
+
+  /** The final part is uploaded last. If it exists, the other parts were lost afterwards. */
+  async #checkIncomplete(item: string): Promise<void> {
+    for (const [run, indexes] of this.items.get(item)?.runs ?? []) {
+      const index = Math.max(...indexes);
+      if (indexes.size === index + 1) continue;
+      try {
+        await this.readPart({ item, run, index, isLast: true });
+      } catch (error) {
+        if (hasCode(error, 'RemoteGone')) continue;
+        if (!isUnreadable(error)) throw error;
+      }
+      this.unreadable.set(item, damaged(item, 'parts are missing').message);
+    }
+  }
+
+  /** Every run starts at the beginning of the segment, so the longest one is used. */
+  async #readOpenSegment(item: string): Promise<void> {
+    let longest: Buffer = Buffer.alloc(0);
+    let isIntact = false;
+    const errors: unknown[] = [];
+    for (const [run, indexes] of this.items.get(item)?.runs ?? []) {
+      const { content, error } = await this.#readOpenRun(item, run, indexes);
+      if (error !== null) errors.push(error);
+      if (content.length > longest.length) [longest, isIntact] = [content, false];
+      if (content.length === longest.length && error === null) isIntact = true;
+    }
+    // An intact run supersedes runs that have expired or use a retired key, but not corrupt ones.
+    const error = errors.find((each) => !isIntact || hasCode(each, 'RemoteDamaged'));
+    if (error !== undefined) this.unreadable.set(item, messageOf(error));
+    this.openBytes.set(item, longest.length);
+    await writeAtomically(join(this.folder, item), longest);
+  }
+
+  async #readOpenRun(
+    item: string,
+    run: string,
+    indexes: ReadonlySet<number>,
+  ): Promise<{ readonly content: Buffer; readonly error: unknown }> {
+    const pieces: Buffer[] = [];
+    try {
+      for (let index = 0; indexes.has(index); index += 1) {
+        const part = await this.readPart({ item, run, index, isLast: false });
+        pieces.push(await promisify(gunzip)(part));
+      }
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      return { content: Buffer.concat(pieces), error };
+    }
+    const hasGap = pieces.length < indexes.size;
+    const error = hasGap ? new Error(`part ${pieces.length} of ${item} is missing`) : null;
+    return { content: Buffer.concat(pieces), error };
+  }
+}
+
+/** After a crash the file is complete or absent, so that a later attempt can keep it. */
+export async function writeAtomically(
+  path: string,
+  content: Buffer | AsyncIterable<Buffer>,
+): Promise<void> {
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  const file = await open(`${path}.new`, 'w', 0o600);
+  try {
+    await writeFile(file, content);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await rename(`${path}.new`, path);
+}
