@@ -30,6 +30,7 @@ import type * as Restart from './commands/restart';
 import type * as Restore from './commands/restore';
 import type * as Simulate from './commands/simulate';
 import type * as Status from './commands/status';
+import type * as StoreBackups from './commands/store-backups';
 import type * as RootKey from './commands/root-key';
 import type * as UpgradeServers from './commands/upgrade-servers';
 import type * as Validate from './commands/validate';
@@ -65,6 +66,8 @@ export const lazy = {
   restore: (): typeof Restore => require('./commands/restore') as typeof Restore,
   simulate: (): typeof Simulate => require('./commands/simulate') as typeof Simulate,
   status: (): typeof Status => require('./commands/status') as typeof Status,
+  storeBackups: (): typeof StoreBackups =>
+    require('./commands/store-backups') as typeof StoreBackups,
   rootKey: (): typeof RootKey => require('./commands/root-key') as typeof RootKey,
   upgradeServers: (): typeof UpgradeServers =>
     require('./commands/upgrade-servers') as typeof UpgradeServers,

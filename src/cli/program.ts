@@ -2,6 +2,7 @@
 import { FORMS } from './text/connection-forms';
 import { Argument, Command, Option } from 'commander';
 import { count, duration, format, names, role, seconds, since, size } from './arguments';
+import { backupsCommand } from './backups-command';
 import { describe } from './text/describe';
 import { version } from '../adapters/version';
 import { type ExitCode } from './exit';
@@ -12,7 +13,7 @@ import { type CliPorts } from './ports';
 import { withTargetOptions } from './restore-target';
 import { type Shell } from './completion';
 import { type ArchiveOptions } from './commands/archive';
-import { type BackupOptions, type BackupsOptions } from './commands/backup';
+import { type BackupOptions } from './commands/backup';
 import { type ConnectOptions } from './commands/connect';
 import { type DeleteOptions } from './commands/delete';
 import { type DrillOptions } from './commands/drill';
@@ -149,12 +150,7 @@ function tellingCommands(ports: CliPorts, finished: Finished): Command[] {
     describe('page').action(async () => {
       finished(await lazy.page().run(ports));
     }),
-    describe('backups')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .addOption(format('json', 'yaml'))
-      .action(async (cluster: string, options: BackupsOptions) => {
-        finished(await lazy.backup().backups(ports, cluster, options));
-      }),
+    backupsCommand(ports, finished),
     describe('logs')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'only this server')

@@ -116,9 +116,13 @@ export const COMMANDS = {
     ],
   },
   backups: {
-    does: 'Lists the backups of a cluster, with their size, where they are stored, and when they were last verified.',
+    does: 'Lists the backups of a cluster, with their size, where they are stored, and when they were last verified. With --key-file it reads the off-site store instead, without a Swarm, and shows how far a restore would reach.',
     summary: 'list the backups',
-    examples: ['pgswarm backups orders', 'pgswarm backups orders -o json'],
+    examples: [
+      'pgswarm backups orders',
+      'pgswarm backups orders -o json',
+      'pgswarm backups orders -f orders.yaml --key-file off-site.conf',
+    ],
   },
   drill: {
     does: 'Tests the backups: restores the newest one and all WAL into a copy, reads every table, runs the query in spec.backup.drill, and deletes the copy. Ctrl-C stops waiting, not the test.',

@@ -1,0 +1,108 @@
+/** `pgswarm backups --key-file`: lists an off-site store without a Swarm or a running cluster. */
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { FolderStore } from '../../adapters/remote/folder-store';
+import { Remote } from '../../adapters/remote/remote';
+import { S3Store } from '../../adapters/remote/s3-store';
+import { messageOf } from '../../core/errors';
+import { type DatabaseListing, type StoreListing } from '../../core/remote/listing';
+import { parseRemoteSecret } from '../../core/remote/secret';
+import { type S3Place } from '../../core/remote/spec';
+import { listStore } from '../../instance/restore/list-store';
+import { checkFile, showFindings } from '../documents';
+import { DONE, FAILED, refusal, WRONG_USAGE, type ExitCode } from '../exit';
+import { type CliPorts } from '../ports';
+import { fold, serialised, table, type Format, type Output } from '../text/output';
+import { sizeText } from '../text/quantity-text';
+
+export interface StoreBackupsOptions {
+  readonly output?: Format;
+  readonly keyFile?: string;
+  readonly file?: string;
+  readonly directory?: string;
+  readonly verify?: boolean;
+}
+
+const UNREADABLE_SHOWN = 10;
+
+export async function run(
+  { output, signal }: CliPorts,
+  cluster: string,
+  options: StoreBackupsOptions,
+): Promise<ExitCode> {
+  const { keyFile, file, verify = false } = options;
+  if (keyFile === undefined || (file === undefined) === (options.directory === undefined)) {
+    output.note('To list a store, give --key-file and either --file or --directory.');
+    return WRONG_USAGE;
+  }
+  const secret = await readFile(keyFile, 'utf8').catch((error: unknown) => {
+    throw refusal('KeyFileUnreadable', `Could not read the key file: ${messageOf(error)}`);
+  });
+  const keys = parseRemoteSecret(secret);
+  const store =
+    file === undefined
+      ? new FolderStore(options.directory ?? '')
+      : new S3Store(bucketOf(file, output), keys);
+  const remote = new Remote(store, keys.encryption);
+  const directory = await mkdtemp(join(tmpdir(), 'pgswarm-backups-'));
+  try {
+    const listing = await listStore({ remote, cluster, directory, signal }, verify);
+    output.print(
+      options.output === undefined ? listingText(listing) : serialised(listing, options.output),
+    );
+    return listing.problem === null ? DONE : FAILED;
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+function bucketOf(file: string, output: Output): S3Place {
+  const checked = checkFile(file, []);
+  if (checked.spec === null) {
+    showFindings(output, checked);
+    throw refusal('SpecInvalid', `Could not list the store: ${file} is not a valid cluster file.`);
+  }
+  const bucket = checked.spec.archive.remote?.s3;
+  if (bucket !== undefined) return bucket;
+  throw refusal(
+    'RemoteMissing',
+    `Could not list the store: ${file} has no archive.remote.s3. For a volume, mount it and use --directory instead of --file.`,
+  );
+}
+
+function listingText({ databases, problem, isVerified }: StoreListing): string {
+  const success = isVerified
+    ? 'Every object that a restore to latest needs was downloaded and decrypted.'
+    : 'Every object that a restore to latest needs is listed. To read them all, add --verify.';
+  const verdict = problem === null ? success : `Cannot restore to latest: ${problem}`;
+  return [...databases.map((each) => databaseText(each, problem)), fold(verdict, 0)].join('\n\n');
+}
+
+function databaseText(database: DatabaseListing, overallProblem: string | null): string {
+  const { systemIdentifier, backups, reaches, unreadable, problem } = database;
+  const rows = backups.map(({ id, method = '-', parent, stoppedAt = '-', bytes, wal, state }) => [
+    id,
+    parent == null ? method : 'incremental',
+    bytes === undefined ? '-' : sizeText(bytes),
+    stoppedAt.replace(/\.\d+Z$/, 'Z'),
+    String(wal?.timeline ?? '-'),
+    state,
+  ]);
+  const hidden = unreadable.length - UNREADABLE_SHOWN;
+  const notes = [
+    reaches === null
+      ? 'No backup leads to the newest timeline.'
+      : `A restore from backup ${reaches.backup} reaches ${reaches.lsn} on timeline ${reaches.timeline}.`,
+    ...(reaches === null || problem === null || problem === overallProblem
+      ? []
+      : [`Problem: ${problem}`]),
+    ...unreadable.slice(0, UNREADABLE_SHOWN).map((each) => `Unreadable: ${each.problem}`),
+    ...(hidden > 0 ? [`${hidden} more items are unreadable; -o json lists them all.`] : []),
+  ];
+  return [
+    `Database ${systemIdentifier}`,
+    table(['BACKUP', 'METHOD', 'SIZE', 'FINISHED', 'TIMELINE', 'STATE'], rows),
+    ...notes.map((note) => fold(note, 2)),
+  ].join('\n');
+}

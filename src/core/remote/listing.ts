@@ -1,0 +1,80 @@
+/** The result of `pgswarm backups --key-file`: what a store holds, and how far it can be restored. */
+import { type WalEnd } from '../archive/behind';
+import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
+import { type Backup } from '../backup/backup';
+import { findLaterWal, reachablePoint } from '../restore/later-wal';
+import { TEST_TARGET } from '../restore/trial';
+import { chooseDatabase, planDownload } from './choose';
+import {
+  archiveOf,
+  backupIds,
+  skippedItems,
+  type SkippedItem,
+  type StoredDatabase,
+} from './stored-database';
+
+export interface StoreListing {
+  readonly cluster: string;
+  /** Whether every object that a restore to "latest" needs was downloaded and decrypted. */
+  readonly isVerified: boolean;
+  /** What prevents a restore to "latest" that names no backup; null if nothing does. */
+  readonly problem: string | null;
+  readonly databases: readonly DatabaseListing[];
+}
+
+export interface DatabaseListing {
+  readonly systemIdentifier: string;
+  readonly backups: readonly ListedBackup[];
+  /** The furthest point that a restore reaches, and the backup from which it starts. */
+  readonly reaches: (WalEnd & { readonly backup: string }) | null;
+  readonly problem: string | null;
+  readonly unreadable: readonly SkippedItem[];
+}
+
+type Details = Pick<Backup, 'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'bytes' | 'wal'>;
+
+/** The details are absent if the backup's description is unreadable. */
+export interface ListedBackup extends Partial<Details> {
+  readonly id: string;
+  readonly state: 'complete' | 'incomplete' | 'unreadable';
+}
+
+export const LATEST: RestoreRequest = { target: TEST_TARGET, backup: null };
+
+export function storeListing(
+  cluster: string,
+  stored: readonly StoredDatabase[],
+  isVerified: boolean,
+): StoreListing {
+  const databases = stored.map(databaseListing);
+  const chosen = chooseDatabase(null, stored);
+  const problem =
+    'because' in chosen ? chosen.because : (databases[stored.indexOf(chosen)]?.problem ?? null);
+  return { cluster, isVerified, problem, databases };
+}
+
+function databaseListing(database: StoredDatabase): DatabaseListing {
+  const archive = archiveOf(database);
+  const choice = chooseBackup(LATEST, archive);
+  const contents = {
+    systemIdentifier: database.systemIdentifier,
+    backups: backupIds(database.items).map((id) => listedBackup(id, database)),
+    unreadable: skippedItems(database),
+  };
+  if (choice.kind === 'refused') return { ...contents, reaches: null, problem: choice.because };
+  const plan = planDownload(LATEST, database);
+  return {
+    ...contents,
+    reaches: { ...reachablePoint(LATEST, choice, archive), backup: choice.backup.id },
+    problem: 'because' in plan ? plan.because : findLaterWal(LATEST, choice, archive),
+  };
+}
+
+function listedBackup(id: string, { backups, items, unreadable }: StoredDatabase): ListedBackup {
+  const backup = backups.find((each) => each.id === id);
+  if (backup === undefined) return { id, state: 'unreadable' };
+  const { method, parent, startedAt, stoppedAt, bytes, wal } = backup;
+  const upload = items.get(`backups/${id}`)?.whole == null ? 'incomplete' : 'complete';
+  const state = unreadable.has(`backups/${id}`) ? 'unreadable' : upload;
+  return { id, state, method, parent, startedAt, stoppedAt, bytes, wal };
+}

@@ -1,0 +1,41 @@
+/** Inspects a store with the reader and the planner of a real restore, without restoring it. */
+import { planDownload } from '../../core/remote/choose';
+import { LATEST, storeListing, type StoreListing } from '../../core/remote/listing';
+import { concurrently } from './concurrently';
+import { partsOf, StoreReader, type StoreLocation } from './store-reader';
+
+export async function listStore(
+  location: StoreLocation,
+  shouldVerify: boolean,
+): Promise<StoreListing> {
+  const readers = await StoreReader.openAll(location);
+  for (const reader of readers) {
+    await reader.readWalMetadata();
+    await probe(reader, shouldVerify);
+  }
+  return storeListing(location.cluster, readers, shouldVerify);
+}
+
+/** Decrypts everything that the restore needs, or a sample that reveals a missing old or new key. */
+async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> {
+  const probed = new Set<string>();
+  const read = async (item: string): Promise<void> => {
+    if (probed.has(item)) return;
+    probed.add(item);
+    await reader.withRun(item, async (run) => {
+      const parts = partsOf(item, run).slice(0, shouldVerify ? undefined : 1);
+      await concurrently(parts, async (part) => await reader.readPart(part));
+    });
+  };
+  for (let known = -1; known < reader.unreadable.size;) {
+    await reader.readOpenSegments(LATEST);
+    known = reader.unreadable.size;
+    const plan = planDownload(LATEST, reader);
+    if ('because' in plan) return;
+    const { backups, segments } = plan;
+    for (const id of backups) await read(`backups/${id}`);
+    await concurrently([...segments.slice(0, 1), ...segments.slice(-1)], read);
+    // After a failed sample, only reading all segments shows where the readable WAL ends.
+    if (shouldVerify || reader.unreadable.size > known) await concurrently(segments, read);
+  }
+}
