@@ -32,8 +32,10 @@ const STAGES = ['full', 'short', 'tight'] as const;
 const RELIEF = 1.5;
 /** The time in which a stage has to have its effect. */
 const REACTION_MS = 5000;
-/** A volume that is full sooner is worth a warning, however much is free. */
+/** A volume that is full sooner is worth a warning. */
 const WARNED_MS = 60 * 60_000;
+/** No forecast above this free share: a new server's WAL and reserve grow quickly, then level off. */
+const NEARLY_EMPTY = 0.75;
 
 /** Free bytes below which each stage begins, from the volume's size. */
 export function limitsOf(sizeBytes: number): Readonly<Record<(typeof STAGES)[number], number>> {
@@ -49,7 +51,8 @@ export function limitsOf(sizeBytes: number): Readonly<Record<(typeof STAGES)[num
 export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
   const { sizeBytes, freeBytes, bytesPerSecond } = seen;
   const growth = bytesPerSecond ?? 0;
-  const fullInMs = growth > 0 ? Math.round((freeBytes * 1000) / growth) : null;
+  const isNearlyEmpty = before === 'ample' && freeBytes > NEARLY_EMPTY * sizeBytes;
+  const fullInMs = growth > 0 && !isNearlyEmpty ? Math.round((freeBytes * 1000) / growth) : null;
   const limits = limitsOf(sizeBytes);
   const lost = (growth * REACTION_MS) / 1000;
   const isIn = (stage: (typeof STAGES)[number]): boolean => {

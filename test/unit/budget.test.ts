@@ -38,14 +38,16 @@ describe('the budget of a volume', () => {
     [193, null, 'full', 'ample'],
     // What was worse before counts for what is less bad, too.
     [150, null, 'full', 'tight'],
-    // Within an hour: 400 MB at 0.2 MB a second.
-    [400, 0.2 * MB, 'ample', 'tight'],
-    [400, 0.1 * MB, 'ample', 'ample'],
+    // Within an hour: 370 MB at 0.2 MB a second.
+    [370, 0.2 * MB, 'ample', 'tight'],
+    [370, 0.1 * MB, 'ample', 'ample'],
     [400, 0.1 * MB, 'tight', 'tight'],
     [400, 0.07 * MB, 'tight', 'ample'],
     // Fast growth brings the stages forward, by five seconds of it.
     [100, 8 * MB, 'ample', 'full'],
-    [400, 1000 * MB, 'ample', 'tight'],
+    [370, 1000 * MB, 'ample', 'tight'],
+    // A nearly empty volume has no forecast.
+    [455, 1 * MB, 'ample', 'ample'],
   ] as const satisfies readonly (readonly [number, number | null, SpaceStage, SpaceStage])[]) {
     it(`${freeMb} MB free, growing by ${rate ?? '?'} B/s, ${before} before: ${stage}`, () => {
       const seen = { sizeBytes: 500 * MB, freeBytes: freeMb * MB, bytesPerSecond: rate };
