@@ -58,6 +58,8 @@ const MOVING: readonly string[] = [
 /** Positions of a steady cluster move all the time, and so do what is free, left, and archived. */
 function withoutPositions(report: Report): string {
   return JSON.stringify({ ...report, sequence: 0 }, (name, value: unknown) =>
-    name.toLowerCase().endsWith('lsn') || MOVING.includes(name) ? undefined : value,
+    name.toLowerCase().endsWith('lsn') || name.endsWith('AgeMs') || MOVING.includes(name)
+      ? undefined
+      : value,
   );
 }
