@@ -3,6 +3,9 @@
 #
 # Only the leading operator tells of clusters; after a change of leader another one does. So each
 # expression first takes the figure of whoever tells it: `max by (cluster) (…)`.
+#
+# An unavailable server makes every per-server condition false. Those alerts ignore the reason
+# ServerUnavailable, because PgswarmNotRedundant or PgswarmNoPrimary reports the cause.
 groups:
   - name: pgswarm
     rules:
@@ -117,7 +120,9 @@ groups:
           runbook_url: docs/runbooks/PostgresCrashes.md
 
       - alert: PgswarmArchiveFailing
-        expr: min by (cluster) (pgswarm_cluster_condition{type="WalArchived"}) == 0
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="WalArchived"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="WalArchived", reason="ServerUnavailable"}
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -125,7 +130,9 @@ groups:
           runbook_url: docs/runbooks/WalArchived.md
 
       - alert: PgswarmRecoveryWindowGap
-        expr: min by (cluster) (pgswarm_cluster_condition{type="RecoveryWindow"}) == 0
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="RecoveryWindow"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="RecoveryWindow", reason="ServerUnavailable"}
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -171,6 +178,7 @@ groups:
       - alert: PgswarmDataVolumeFilling
         expr: |
           min by (cluster) (pgswarm_cluster_condition{type="DataVolume"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="DataVolume", reason="ServerUnavailable"}
           or min by (cluster) (pgswarm_server_volume_full_in_seconds{volume="data"}) < 4 * 3600
         for: 5m
         labels: { severity: critical }
@@ -181,6 +189,7 @@ groups:
       - alert: PgswarmArchiveVolumeFilling
         expr: |
           min by (cluster) (pgswarm_cluster_condition{type="ArchiveVolume"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="ArchiveVolume", reason="ServerUnavailable"}
           or min by (cluster) (pgswarm_server_volume_full_in_seconds{volume="archive"}) < 4 * 3600
         for: 5m
         labels: { severity: warning }
@@ -205,7 +214,9 @@ groups:
           runbook_url: docs/runbooks/SpecValid.md
 
       - alert: PgswarmCollationsDiffer
-        expr: min by (cluster) (pgswarm_cluster_condition{type="Collations"}) == 0
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="Collations"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="Collations", reason="ServerUnavailable"}
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -213,12 +224,34 @@ groups:
           runbook_url: docs/runbooks/Collations.md
 
       - alert: PgswarmNotUpToDate
-        expr: min by (cluster) (pgswarm_cluster_condition{type="UpToDate"}) == 0
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="UpToDate"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="UpToDate", reason="ServerUnavailable"}
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: servers run with other settings, or another image, than declared'
           runbook_url: docs/runbooks/UpToDate.md
+
+      - alert: PgswarmCertificateExpiring
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="CertificateValid"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="CertificateValid", reason="ServerUnavailable"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.cluster }}: the TLS certificate expires within 14 days or is unusable'
+          runbook_url: docs/runbooks/CertificateValid.md
+
+      - alert: PgswarmWorkerFailing
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="WorkersHealthy"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="WorkersHealthy", reason="ServerUnavailable"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.cluster }}: a background worker is failing or stalled'
+          runbook_url: docs/runbooks/WorkersHealthy.md
 
       - alert: PgswarmSourceNotFollowed
         expr: min by (cluster) (pgswarm_cluster_condition{type="SourceFollowed"}) == 0

@@ -1,6 +1,6 @@
 /** Waits until a cluster is as somebody wants it, and tells what happens meanwhile. */
 import { messageOf, OperatingError } from '../core/errors';
-import { isServing, type Condition, type Status } from '../core/status';
+import { isServing, unmetRequirement, type Condition, type Status } from '../core/status';
 import { loadCluster, type Known } from './cluster';
 import { DONE, refusal, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
@@ -54,8 +54,10 @@ interface Seen {
 async function look(ports: CliPorts, cluster: string): Promise<Seen> {
   try {
     const known = await loadCluster(ports, cluster);
-    const { decision } = known.status;
-    return { known, sentence: known.silence ?? `${decision.because} (${decision.rule})` };
+    const { rule, because } = known.status.decision;
+    // A condition can lack evidence while the operator has nothing to do.
+    const unmet = rule === 'steady' ? unmetRequirement(known.status) : undefined;
+    return { known, sentence: known.silence ?? unmet?.message ?? `${because} (${rule})` };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
     return { known: null, sentence: messageOf(error) };
@@ -155,6 +157,7 @@ export const stateOf = ({ servers }: Status, server: string): string =>
 /** Why another server than the wanted one is primary still: time alone ends it. */
 const PASSING: readonly string[] = [
   'SwitchoverUnderWay',
+  'SwitchoverPending',
   'RestartUnderWay',
   'TargetPromised',
   'TargetLeaving',

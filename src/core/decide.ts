@@ -1,8 +1,8 @@
 /**
  * The decision: a table of rules in sections ordered by safety. The first rule that has something
  * to do decides. If none has, the first one that waits is the decision, and if none matches the
- * cluster is steady. Rules that merely wait are never lost: each raises its condition. Only a change
- * of role that is under way lets no rule after it act.
+ * cluster is steady. A blocking rule prevents later rules from acting, but not from being
+ * evaluated for conditions (`diagnose`).
  */
 import { describeCommit } from './git/source';
 import { type Step } from './steps';
@@ -147,4 +147,23 @@ function evaluate(view: View): Decision {
   return first === undefined
     ? { rule: 'steady', because: 'everything is as the spec wants it', steps: [], findings }
     : { rule: first.rule, because: first.because, steps: [], findings };
+}
+
+/**
+ * What every rule with a condition finds, regardless of which rule acts or blocks. It is separate
+ * from `decide`, which is on the failover path and stops as early as it can.
+ */
+export function diagnose(view: View, decision: Decision | null): readonly RuleFinding[] {
+  const isDeleting = view.situation.record.deletion !== null;
+  const wasReached = (id: string): boolean =>
+    decision?.findings.some(({ rule }) => rule === id) === true;
+  return (isDeleting ? deletionRules : RULES).flatMap((rule) => {
+    // These rules assume that the preceding ones did not match, as in "no server can take over".
+    const isOrdered = isDeleting || failoverRules.includes(rule);
+    if (!rule.raisesCondition || (isOrdered && !wasReached(rule.id))) return [];
+    const outcome = rule.evaluate(view);
+    return outcome === null
+      ? []
+      : [{ rule: rule.id, because: outcome.because, condition: outcome.condition }];
+  });
 }

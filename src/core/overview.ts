@@ -1,5 +1,6 @@
 /** What the web page shows: every cluster in short, and one of them in full. */
 import { type Decision, type RuleFinding } from './decide';
+import { offSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
 import { type Phase, type ServerStatus, type Status } from './status';
 import { describe } from './steps';
@@ -33,6 +34,8 @@ export interface ClusterDetail extends Status {
   readonly change: RoleChange | null;
   /** Standbys that commits wait for. */
   readonly synchronousStandbys: readonly string[];
+  /** The off-site status as text; null if no off-site copy is configured. */
+  readonly offSiteSummary: string | null;
   /** What is being done now, in order, in words. */
   readonly steps: readonly string[];
   /** What the operator has found beside the decision. */
@@ -42,6 +45,7 @@ export interface ClusterDetail extends Status {
 /** `status` is null until the cluster has been looked at once. */
 export function summaryOf(name: string, status: Status | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
+  const failed = status.conditions.filter((each) => each.status === 'False');
   return {
     name,
     phase: status.phase,
@@ -55,9 +59,7 @@ export function summaryOf(name: string, status: Status | null): ClusterSummary {
       late,
       lagBytes,
     })),
-    troubles: status.conditions.flatMap(({ status, message }) =>
-      status === 'False' ? [message] : [],
-    ),
+    troubles: [...new Set([...failed, ...(status.warnings ?? [])].map(({ message }) => message))],
   };
 }
 
@@ -71,6 +73,7 @@ export function detailOf(
     events,
     change,
     synchronousStandbys: sync.wanted?.names ?? [],
+    offSiteSummary: status.offSite === undefined ? null : offSiteSummary(status.offSite),
     steps: steps.map(describe),
     findings: findings.flatMap((each) =>
       each.rule === rule ? [] : [{ rule: each.rule, because: each.because }],

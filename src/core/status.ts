@@ -1,10 +1,15 @@
 /** What the user is told. The shape of `status -o json` is a contract. */
-import { archiveStatus, type ArchiveStatus } from './archive/status';
-import { type BackupResult, type BackupSummary } from './backup/task';
+import { type ArchiveStatus } from './archive/status';
+import { type BackupResult } from './backup/task';
 import { type TrialResult } from './restore/trial';
 import { type VolumeSpace } from './disk-space';
 import { isSameImage, recordedImage } from './swarm/image';
-import { type ConditionType } from './rules/rule';
+import { backupsOf, schedulesOf, type BackupStatus, type ScheduleStatus } from './backup/status';
+import { archiveFigures, dataVolumeFigures } from './conditions/figures';
+import { AWAITING_EVIDENCE, conditionOf, type Condition } from './conditions/tracking';
+import { REQUIRED_FOR_SERVICE, verdictsOf } from './conditions/verdicts';
+import { warningsOf, type Warning } from './conditions/warnings';
+import { type WorkerReport } from './workers';
 import { isFollowing } from './servers/following';
 import { volumeObstacle } from './servers/volume';
 import { followingOf, isFed, type Following } from './replication/cascade';
@@ -16,7 +21,7 @@ import { type Connections } from './protocol';
 import { type Decision } from './decide';
 import { offSiteStatus, type OffSiteStatus } from './remote/status';
 import { isIdle, isShared, whyNotReady } from './shared-storage/shared-storage';
-import { type ServerView, type View } from './situation';
+import { endpointNodes, type ServerView, type View } from './situation';
 import { type SpecSource } from './spec/spec';
 import {
   type LastChange,
@@ -29,6 +34,10 @@ import { badlyPlacedLead } from './failover/swarm-lead';
 import { lossOf, type Subscription } from './replication/lost-changes';
 import { seenFromUpstream, type ReplicationStatus } from './replication/seen-from-upstream';
 import { describeSet } from './replication/sync';
+
+export type { BackupStatus, ScheduleStatus } from './backup/status';
+export type { Condition } from './conditions/tracking';
+export type { SourceTrouble } from './conditions/verdict';
 
 export interface Status {
   readonly cluster: string;
@@ -63,6 +72,10 @@ export interface Status {
   readonly givenUp: readonly Loss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
+  /** Absent if the operator predates 0.3.0. */
+  readonly warnings?: readonly Warning[];
+  /** Addresses (`host:port`) for applications; absent if the operator predates 0.3.0. */
+  readonly endpoints?: readonly string[];
   readonly lastChange: LastChange | null;
   /** The one that is asked for or being taken, in words; null: none. */
   readonly backupUnderWay: string | null;
@@ -146,64 +159,22 @@ export interface ServerStatus {
   readonly dataVolume: VolumeSpace | null;
   /** null while nothing is known of it. */
   readonly archive: ArchiveStatus | null;
+  /** Absent if the server is not reporting or predates 0.3.0. */
+  readonly workers?: readonly WorkerReport[];
+  /** When the user-supplied certificate expires (ISO 8601); absent if none is reported. */
+  readonly certificateExpiresAt?: string;
   /** May become primary by a switchover now. */
   readonly eligible: boolean;
   readonly because: string;
 }
 
-export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
-  /** Servers whose archive volume has it; sorted. */
-  readonly on: readonly string[];
-  /** When it was last compared with its manifest, where that is longest ago; copies are compared by hash. */
-  readonly verifiedAt: string | null;
-  /** What is wrong with it, and where. */
-  readonly problem: string | null;
-  /** What was not tried of it, and why; absent: nothing. */
-  readonly partly?: string;
-}
-
-export interface ScheduleStatus {
-  readonly name: string;
-  readonly schedule: string;
-  readonly timeZone: string;
-  readonly suspended: boolean;
-  /** ISO 8601; in the past: it waits. null: it is suspended, or not followed yet. */
-  readonly nextDueAt: string | null;
-  /** The last moment that a backup was asked for, and when that was. */
-  readonly lastDueAt: string | null;
-  readonly lastBegunAt: string | null;
-}
-
-export interface Condition {
-  readonly type: ConditionType;
-  readonly status: 'True' | 'False';
-  readonly reason: string;
-  readonly message: string;
-  /** ISO 8601; the leader knows since when, nobody else does. */
-  readonly since?: string;
-}
-
-/** Troubles that no rule can see. */
-export interface Troubles {
-  /** Findings of a spec that was refused while the last good one stays in force. */
-  readonly specRefusal: { readonly message: string } | null;
-  /** Why the last step failed. */
-  readonly failure: string | null;
-  /** Why the Git repository is not followed as it should be. */
-  readonly source?: SourceTrouble | null;
-}
-
-export interface SourceTrouble {
-  /** Stable word in CamelCase. */
-  readonly reason: string;
-  readonly message: string;
-}
-
-const NO_TROUBLE: Troubles = { specRefusal: null, failure: null };
-
-export function statusOf(view: View, decision: Decision, troubles: Troubles = NO_TROUBLE): Status {
+/** The leader passes its tracked conditions, which include the grace period and `since`. */
+export function statusOf(
+  view: View,
+  decision: Decision,
+  conditions: readonly Condition[] = verdictsOf(view, decision).map(conditionOf),
+): Status {
   const { spec, state } = view;
-  const conditions = conditionsOf(decision, troubles, state.systemIdentifier !== null);
   return {
     cluster: spec.cluster,
     generation: view.generation,
@@ -225,6 +196,8 @@ export function statusOf(view: View, decision: Decision, troubles: Troubles = NO
     givenUp: state.losses.filter(({ isGivenUp }) => isGivenUp === true),
     servers: view.servers.map((server) => serverStatus(view, server)),
     conditions,
+    warnings: warningsOf(view),
+    endpoints: endpointsOf(view),
     lastChange: state.lastChange,
     backupUnderWay: wordsOf('backup-waits', decision),
     lastBackup: state.lastBackup,
@@ -291,100 +264,25 @@ function leaseOf({ state, situation, nowMs }: View): Lease | null {
   return { ttlMs, leftMs, ...rest };
 }
 
-const CONDITIONS: Readonly<Record<ConditionType, string>> = {
-  Ready: 'the primary accepts writes',
-  ObjectsReady: 'network, secrets and services are as declared',
-  ServersReady: 'every standby streams from the primary',
-  Synchronous: 'commits are on as many standbys as declared',
-  DatabasesReady: 'roles, databases and extensions are as declared',
-  EndpointReady: 'every endpoint, if there are any, takes clients',
-  WalArchived: 'every server archives its WAL',
-  OffSiteCopy: 'the copy off site, if there is one, goes on',
-  RecoveryWindow: 'every point since the oldest backup can be restored',
-  RestoreDrill: 'the last restore test, if there was one, has brought the data back',
-  BackupRecent: 'the last backup has succeeded, and none is overdue',
-  DataVolume: 'every data volume has free disk space',
-  ArchiveVolume: 'every archive volume has free disk space',
-  Collations: 'indexes are sorted as the image’s collation library says',
-  UpToDate: 'every server runs with the declared settings and image',
-  PrimaryAsDeclared: 'the primary is the declared one',
-  SpecValid: 'the spec is valid',
-  SourceFollowed: 'the Git repository, if there is one, is followed',
-};
-
-/** Before the cluster has its first data there is nothing of which these could be said. */
-const OF_DATA: readonly ConditionType[] = [
-  'Synchronous',
-  'OffSiteCopy',
-  'RecoveryWindow',
-  'RestoreDrill',
-  'BackupRecent',
-  'DataVolume',
-  'ArchiveVolume',
-  'Collations',
-  'UpToDate',
-  'EndpointReady',
-  'DatabasesReady',
-];
-const OF_SERVERS: readonly ConditionType[] = ['Ready', 'ServersReady', 'WalArchived'];
-
-/** What is lost when they are false is lost later, or nothing: the cluster serves. */
-const PRECAUTIONS: readonly ConditionType[] = [
-  'WalArchived',
-  'OffSiteCopy',
-  'RecoveryWindow',
-  'RestoreDrill',
-  'BackupRecent',
-  'DataVolume',
-  'ArchiveVolume',
-  'Collations',
-  'SourceFollowed',
-];
-
 /** As declared and at work; whether somebody should look at its archives is another question. */
-export const isServing = ({ phase, conditions }: Status): boolean =>
-  (phase === 'Ready' || phase === 'Degraded') &&
-  conditions.every(({ type, status }) => status === 'True' || PRECAUTIONS.includes(type));
+export const isServing = (status: Status): boolean =>
+  ['Ready', 'Degraded'].includes(status.phase) && unmetRequirement(status) === undefined;
 
-/** Every condition, always; one that no rule disputes is `True`. */
-function conditionsOf(
-  decision: Decision,
-  { specRefusal, failure, source }: Troubles,
-  hasData: boolean,
-): Condition[] {
-  return (Object.keys(CONDITIONS) as ConditionType[]).map((type) => {
-    if (type === 'SourceFollowed' && source != null) return { type, status: 'False', ...source };
-    if (type === 'SpecValid' && specRefusal !== null) {
-      return { type, status: 'False', reason: 'SpecRefused', message: specRefusal.message };
-    }
-    if (type === 'ObjectsReady' && failure !== null) {
-      return { type, status: 'False', reason: 'StepFailed', message: failure };
-    }
-    const raised = decision.findings.filter(({ condition }) => condition?.type === type);
-    const [first] = raised;
-    return first?.condition == null
-      ? undisputed(type, hasData)
-      : {
-          type,
-          status: 'False',
-          reason: first.condition.reason,
-          message: raised.map(({ because }) => because).join('; '),
-        };
-  });
-}
+/** The first condition that prevents a waiting command from reporting success. */
+export const unmetRequirement = ({ conditions }: Status): Condition | undefined =>
+  conditions
+    .filter(({ type }) => REQUIRED_FOR_SERVICE.includes(type))
+    .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE);
 
-function undisputed(type: ConditionType, hasData: boolean): Condition {
-  if (!hasData && OF_SERVERS.includes(type)) {
-    return { type, status: 'False', reason: 'Creating', message: 'the cluster is being created' };
-  }
-  if (!hasData && OF_DATA.includes(type)) {
-    return { type, status: 'True', reason: 'NoDataYet', message: 'there is no data yet' };
-  }
-  return { type, status: 'True', reason: 'AsDeclared', message: CONDITIONS[type] };
+function endpointsOf({ spec: { endpoint, servers }, swarm }: View): readonly string[] {
+  if (endpoint === undefined) return [];
+  const nodes = endpointNodes(endpoint.nodes ?? servers.map(({ node }) => node), swarm);
+  return [...new Set(nodes.map(({ address }) => `${address}:${endpoint.port}`))];
 }
 
 function serverStatus(view: View, server: ServerView): ServerStatus {
   const follows = followingOf(view, server);
+  const { workers, certificateExpiresAt } = server.report ?? {};
   return {
     name: server.name,
     node: server.nodeName,
@@ -398,56 +296,16 @@ function serverStatus(view: View, server: ServerView): ServerStatus {
     ...positionsOf(view, server),
     ...replicationOf(view, server),
     connections: (server.asPrimary ?? server.asStandby)?.connections ?? null,
-    dataVolume: server.report?.dataVolume ?? null,
-    archive: archiveStatus(server.report?.archive ?? null, view.situation.now),
+    dataVolume: dataVolumeFigures(server.report),
+    archive: archiveFigures(server.report, view.situation.now),
+    ...(workers === undefined ? {} : { workers }),
+    ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }),
     ...eligibility(view, server),
   };
 }
 
 const wordsOf = (wanted: string, { findings }: Decision): string | null =>
   findings.find(({ rule }) => rule === wanted)?.because ?? null;
-
-function backupsOf({ servers }: View): readonly BackupStatus[] {
-  const copies = servers.flatMap(({ name, lastReport }) =>
-    (lastReport?.backups ?? []).map((backup) => ({ name, backup })),
-  );
-  const ids = [...new Set(copies.map(({ backup }) => backup.id))].toSorted();
-  return ids.flatMap((id) => {
-    const those = copies.filter(({ backup }) => backup.id === id);
-    const [first] = those;
-    if (first === undefined) return [];
-    const { verification: _, ...summary } = first.backup;
-    const fates = new Set(those.flatMap(({ backup }) => backup.retention ?? []));
-    const verified = those.flatMap(({ backup }) => backup.verification?.at ?? []);
-    const wrong = those.find(({ backup }) => backup.verification?.problem != null);
-    const partly = those.find(({ backup }) => backup.verification?.partly !== undefined);
-    return {
-      ...summary,
-      retention: fates.size === 0 ? null : [...fates].join('; '),
-      on: those.map(({ name }) => name).toSorted(),
-      verifiedAt: verified.toSorted()[0] ?? null,
-      problem:
-        wrong === undefined
-          ? null
-          : `on ${wrong.name}: ${wrong.backup.verification?.problem ?? ''}`,
-      ...(partly === undefined ? {} : { partly: partly.backup.verification?.partly ?? '' }),
-    };
-  });
-}
-
-const schedulesOf = ({ spec, state }: View): readonly ScheduleStatus[] =>
-  spec.backup.schedules.map(({ name, schedule, timeZone, suspend }) => {
-    const followed = state.schedules[name];
-    return {
-      name,
-      schedule,
-      timeZone,
-      suspended: suspend,
-      nextDueAt: followed?.nextDueAt ?? null,
-      lastDueAt: followed?.last?.dueAt ?? null,
-      lastBegunAt: followed?.last?.at ?? null,
-    };
-  });
 
 function addressOf(view: View, { nodeId, spec }: ServerView): string | null {
   const node = view.swarm?.nodes.find(({ id }) => id === nodeId);

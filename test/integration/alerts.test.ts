@@ -277,6 +277,25 @@ const rows: readonly Row[] = [
     'orders: indexes were sorted by another version of the collation library',
   ),
   ...ofCondition(
+    'PgswarmCertificateExpiring',
+    'CertificateValid',
+    'orders: the TLS certificate expires within 14 days or is unusable',
+  ),
+  ...ofCondition(
+    'PgswarmWorkerFailing',
+    'WorkersHealthy',
+    'orders: a background worker is failing or stalled',
+  ),
+  ...['ServerUnavailable', 'EvidenceStale'].map((reason) => ({
+    alert: 'PgswarmArchiveFailing',
+    name: `with reason ${reason}`,
+    says: reason === 'ServerUnavailable' ? null : 'orders: WAL is not archived',
+    world: {
+      ...condition('WalArchived', '0x40'),
+      ...cluster('condition_info', '1x40', `, type="WalArchived", reason="${reason}"`),
+    },
+  })),
+  ...ofCondition(
     'PgswarmNotUpToDate',
     'UpToDate',
     'orders: servers run with other settings, or another image, than declared',

@@ -3,7 +3,7 @@ import { type ArchiveStatus } from '../../src/core/archive/status';
 import { summaryOf, type ClusterDetail, type Overview } from '../../src/core/overview';
 import { type ClusterEvent } from '../../src/core/state';
 import { type BackupStatus, type Condition, type ServerStatus } from '../../src/core/status';
-import { running } from '../support/world';
+import { healthy } from '../support/healthy';
 import { decide } from '../../src/core/decide';
 import { viewOf } from '../../src/core/situation';
 import { statusOf } from '../../src/core/status';
@@ -16,7 +16,7 @@ const ago = (nowMs: number, ms: number): string => new Date(nowMs - ms).toISOStr
 
 /** The conditions of a healthy cluster, as the real table has them. */
 function healthyConditions(): readonly Condition[] {
-  const situation = running();
+  const situation = healthy();
   if (situation.state === null) throw new Error('the model has made no record');
   return statusOf(viewOf(situation, situation.state), decide(situation)).conditions.map((each) => ({
     ...each,
@@ -186,6 +186,7 @@ export function detail(nowMs: number, changes: Partial<ClusterDetail> = {}): Clu
         lastBegunAt: ago(nowMs, 5 * HOUR),
       },
     ],
+    offSiteSummary: null,
     decision: { rule: 'steady', because: 'everything is as the spec wants it' },
     events: eventsAt(nowMs),
     change: null,

@@ -209,7 +209,7 @@ not PrimaryAsDeclared: TargetLagging, since 12 s
   },
   {
     name: 'archives that have nearly everything',
-    text: () => archivesLine(0, 1200, null),
+    text: () => archivesLine(0, 1200, 0),
     expected: 'archives: each is less than 5s behind',
   },
   {

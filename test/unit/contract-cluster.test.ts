@@ -38,7 +38,14 @@ for (const { version } of RELEASES) {
 
     it('has the status that it had', () => {
       const now = statusOf(viewOf(situation, situation.state!), decide(situation));
-      const lost = takenAway(withoutWords(status), withoutWords(now), ['status']);
+      // Releases before 0.3.0 gave the reason `AsDeclared` even if they had verified nothing.
+      const conditions = now.conditions.map((each) => ({
+        ...each,
+        reason: each.reason.replace(/^Not(Configured|Reported)$/, 'AsDeclared'),
+      }));
+      const lost = takenAway(withoutWords(status), withoutWords({ ...now, conditions }), [
+        'status',
+      ]);
       expect(sentences(lost, 'scripts compare it, tell it as before')).to.deep.equal([]);
     });
 

@@ -98,6 +98,20 @@ describe('taking a cluster over', () => {
     expect((await state()).change).to.equal(null);
   });
 
+  it('dates a condition from its change, even if the status is requested much later', async () => {
+    const clock = sinon.useFakeTimers({
+      now: 0,
+      toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout'],
+    });
+    const controller = await lead(2);
+    reportAll(controller, 2);
+    await clock.tickAsync(120_000);
+    const since = (wanted: string): number =>
+      Date.parse(controller.status()!.conditions.find(({ type }) => type === wanted)!.since!);
+    expect(since('Ready')).to.be.within(3500, 6000);
+    expect(since('WalArchived')).to.be.within(63_500, 68_000);
+  });
+
   it('goes on where the leader before has stopped', async () => {
     await lead(2);
     const successor = await lead(3);

@@ -149,7 +149,9 @@ export function backupsText(status: Status, now: Date): string {
     each.parent === null ? each.method : `${each.method}, since ${each.parent}`,
     sizeText(each.bytes),
     `${ago(each.stoppedAt, now)} ago`,
-    each.on.join(', '),
+    each.on
+      .map((name) => (each.unconfirmedOn?.includes(name) === true ? `${name} (unconfirmed)` : name))
+      .join(', '),
     verdictOf(each, now),
   ]);
   const head = ['BACKUP', 'METHOD', 'SIZE', 'TAKEN', 'ON', 'VERIFIED'];

@@ -118,10 +118,13 @@ function decisionLines({ situation, status }: Known, { paint }: Output): readonl
   const { rule, because, steps, findings } = decide(situation);
   const title =
     steps.length > 0 ? 'Now it does' : findings.length > 0 ? 'Now it waits' : 'Nothing to do';
-  const failures = status.conditions.filter(({ reason }) => FAILURES.includes(reason));
+  const isSteady = rule === 'steady';
+  const failures = status.conditions.filter(
+    (each) => FAILURES.includes(each.reason) || (isSteady && each.status === 'False'),
+  );
   return [
     `${paint('strong', title)} ${paint('dim', `(${rule})`)}:`,
-    fold(because, 2),
+    fold(isSteady && failures.length > 0 ? 'no automatic action applies' : because, 2),
     ...steps.map((step) => fold(`→ ${describe(step)}`, 4)),
     ...findings
       .filter((finding) => finding.rule !== rule)

@@ -5,13 +5,8 @@ import { offSiteSummary } from '../../core/remote/summary';
 import { outcomeText, type TrialResult } from '../../core/restore/trial';
 import { formatDuration } from '../../core/spec/quantities';
 import { type LastChange, type PromotionRequest } from '../../core/state';
-import {
-  type Condition,
-  type Phase,
-  type ServerStatus,
-  type Status,
-  type Synchronous,
-} from '../../core/status';
+import { type Phase, type ServerStatus, type Status, type Synchronous } from '../../core/status';
+import { conditionLines } from './condition-text';
 import { ledgerLines, lossSummary } from './ledger';
 import { fold, table, type Paint, type Tone } from './output';
 import { ago, sizeText } from './quantity-text';
@@ -24,14 +19,12 @@ export interface StatusView {
 
 /** The whole of one cluster. */
 export function statusText({ status, silence }: StatusView, now: Date, paint: Paint): string {
-  const disputed = status.conditions.filter((condition) => condition.status === 'False');
+  const problems = conditionLines(status, now, paint);
   return [
     header(status, paint),
     '',
     serverTable(status, paint),
-    ...(disputed.length === 0
-      ? []
-      : ['', ...disputed.map((each) => conditionText(each, now, paint))]),
+    ...(problems.length === 0 ? [] : ['', ...problems]),
     ...paragraph(remarks(status, now)),
     ...paragraph([
       ...(status.lastChange === null ? [] : [changeText(status.lastChange, now)]),
@@ -49,6 +42,7 @@ const paragraph = (lines: readonly string[]): readonly string[] =>
 function remarks(status: Status, now: Date): readonly string[] {
   const { cluster, pause, request, synchronous, rehearsalUnderWay, lastDrill } = status;
   return [
+    ...endpointText(status),
     ...sourceText(status, now),
     ...upgradeText(status),
     ...(pause === null
@@ -68,6 +62,9 @@ function remarks(status: Status, now: Date): readonly string[] {
     ...(lastDrill === null ? [] : [drillText(lastDrill, now)]),
   ];
 }
+
+const endpointText = ({ endpoints = [] }: Status): readonly string[] =>
+  endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
 
 /** Of standbys that are to follow another one. */
 const followsText = ({ servers }: Status): readonly string[] =>
@@ -151,8 +148,18 @@ function archivesText({ servers }: Status): readonly string[] {
   );
   if (known.length === 0) return [];
   const late = known.filter(({ behindMs }) => behindMs > BEHIND_SHOWN_MS);
-  if (late.length === 0) return [`archives: each is less than ${seconds(BEHIND_SHOWN_MS)} behind`];
-  const words = late.map(({ name, behindMs }) => `${name} is ${seconds(behindMs)} behind`);
+  const current = `less than ${seconds(BEHIND_SHOWN_MS)} behind`;
+  // An idle server on shared storage has no WAL to archive.
+  const unknown = servers.filter(
+    ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
+  );
+  if (late.length + unknown.length === 0) return [`archives: each is ${current}`];
+  const words = [
+    ...(late.length === 0
+      ? known.map(({ name }) => `${name} is ${current}`)
+      : late.map(({ name, behindMs }) => `${name} is ${seconds(behindMs)} behind`)),
+    ...unknown.map(({ name }) => `the lag of ${name} is unknown`),
+  ];
   return [`archives: ${words.join(', ')}`];
 }
 
@@ -253,12 +260,6 @@ function serverTable({ servers }: Status, paint: Paint): string {
 function stateTone(server: ServerStatus): Tone {
   if (isUp(server)) return 'good';
   return server.state === 'unknown' ? 'bad' : 'warn';
-}
-
-function conditionText(condition: Condition, now: Date, paint: Paint): string {
-  const { type, reason, message, since } = condition;
-  const age = since === undefined ? '' : `, since ${ago(since, now)}`;
-  return `${paint('warn', `not ${type}`)}: ${reason}${age}\n${fold(message, 2)}`;
 }
 
 function changeText(change: LastChange, now: Date): string {

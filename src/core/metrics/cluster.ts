@@ -22,6 +22,12 @@ export const clusterFamilies = {
     'phase',
   ),
   pgswarm_cluster_condition: gauge('A condition: 1 while it is True.', 'cluster', 'type'),
+  pgswarm_cluster_condition_info: gauge(
+    'The current reason of a condition.',
+    'cluster',
+    'type',
+    'reason',
+  ),
   pgswarm_cluster_primary_up: gauge('1 while the primary accepts writes.', 'cluster'),
   pgswarm_cluster_primary_info: gauge(
     'The server that is primary by the record.',
@@ -66,7 +72,11 @@ export const clusterFamilies = {
     'cluster',
     'loss',
   ),
-  pgswarm_cluster_backups: gauge('Backups without a problem.', 'cluster', 'method'),
+  pgswarm_cluster_backups: gauge(
+    'Undamaged backups that a server has recently confirmed.',
+    'cluster',
+    'method',
+  ),
   pgswarm_cluster_backups_broken: gauge('Backups in which something is wrong.', 'cluster'),
   pgswarm_cluster_backup_last_success_timestamp_seconds: gauge(
     'End of the newest backup without a problem.',
@@ -146,6 +156,9 @@ export function clusterSamples(status: Status): readonly ClusterSample[] {
       const labels = { cluster, type };
       return { name: 'pgswarm_cluster_condition', labels, value: Number(is === 'True') };
     }),
+    ...status.conditions.flatMap(({ type, reason }) =>
+      sampled({ cluster, type, reason }, { pgswarm_cluster_condition_info: 1 }),
+    ),
     ...sampled({ cluster, rule: status.decision.rule }, { pgswarm_cluster_decision_info: 1 }),
     ...(status.primary === null
       ? []
@@ -230,21 +243,27 @@ function backupSamples({
   backups,
   lastBackup,
   schedules,
+  servers,
 }: Status): readonly ClusterSample[] {
+  const confirmed = backups.filter(
+    ({ on, unconfirmedOn = [] }) => unconfirmedOn.length < on.length,
+  );
+  const count = ({ length }: readonly BackupStatus[]): number | null =>
+    servers.some(({ known }) => known) ? length : null;
   const due = schedules.flatMap(({ nextDueAt }) => nextDueAt ?? []).toSorted();
   return [
     ...Object.keys(BACKUP_METHODS).flatMap((method) => {
-      const good = backups.filter((each) => each.method === method && each.problem === null);
+      const good = confirmed.filter((each) => each.method === method && each.problem === null);
       const newest = good.toSorted((a, b) => a.stoppedAt.localeCompare(b.stoppedAt)).at(-1);
       return sampled(
         { cluster, method },
-        { pgswarm_cluster_backups: good.length, ...newestBackup(newest) },
+        { pgswarm_cluster_backups: count(good), ...newestBackup(newest) },
       );
     }),
     ...sampled(
       { cluster },
       {
-        pgswarm_cluster_backups_broken: backups.filter(({ problem }) => problem !== null).length,
+        pgswarm_cluster_backups_broken: count(backups.filter(({ problem }) => problem !== null)),
         pgswarm_cluster_backup_last_failed:
           lastBackup === null ? null : lastBackup.problem !== null,
         pgswarm_cluster_backup_next_due_timestamp_seconds: timestampOf(due[0] ?? null),

@@ -73,6 +73,20 @@ export const serverFamilies = {
     '1 while every point in between can be restored.',
     ...LABELS,
   ),
+  pgswarm_server_certificate_expiry_timestamp_seconds: gauge(
+    'When the user-supplied certificate expires.',
+    ...LABELS,
+  ),
+  pgswarm_server_worker_failing_seconds: gauge(
+    'How long a background worker has been failing or stalled; 0 if it is not.',
+    ...LABELS,
+    'worker',
+  ),
+  pgswarm_server_worker_last_success_age_seconds: gauge(
+    'Time since a background worker last succeeded; absent until its first success.',
+    ...LABELS,
+    'worker',
+  ),
 } as const satisfies Families;
 
 type ServerSample = Sample<keyof typeof serverFamilies>;
@@ -99,12 +113,31 @@ export function serverSamples(cluster: string, server: ServerStatus): readonly S
       pgswarm_server_connections: server.connections?.used ?? null,
       pgswarm_server_connections_max: server.connections?.allowed ?? null,
     }),
+    ...managerSamples(labels, server),
     ...replicationSamples(labels, server.replication?.positions ?? {}),
     ...roomSamples(labels, 'data', server.dataVolume),
     ...roomSamples(labels, 'archive', archive?.room ?? null),
     ...(archive === null ? [] : archiveSamples(labels, archive)),
   ];
 }
+
+const managerSamples = (
+  labels: Readonly<Record<string, string>>,
+  { certificateExpiresAt, workers = [] }: ServerStatus,
+): readonly ServerSample[] => [
+  ...sampled(labels, {
+    pgswarm_server_certificate_expiry_timestamp_seconds: timestampOf(certificateExpiresAt ?? null),
+  }),
+  ...workers.flatMap(({ name, failure, lastSuccessAgeMs }) =>
+    sampled(
+      { ...labels, worker: name },
+      {
+        pgswarm_server_worker_failing_seconds: failure === null ? 0 : secondsOf(failure.forMs),
+        pgswarm_server_worker_last_success_age_seconds: secondsOf(lastSuccessAgeMs),
+      },
+    ),
+  ),
+];
 
 const replicationSamples = (
   labels: Readonly<Record<string, string>>,

@@ -33,6 +33,7 @@ export interface Rule {
   readonly section: Section;
   /** What the rule is for, in one sentence; the documentation is made of it. */
   readonly about: string;
+  readonly raisesCondition: boolean;
   /** Its outcome, or null when it does not match. */
   readonly evaluate: (view: View) => Outcome | null;
 }
@@ -53,7 +54,7 @@ export interface ConditionRaised {
   readonly reason: string;
 }
 
-/** Each is `True` when all is well; a rule that matches makes it `False`. */
+/** A matching rule makes a condition `False`; only evidence makes it `True` (see ../conditions). */
 export type ConditionType =
   | 'Ready'
   | 'ObjectsReady'
@@ -72,7 +73,9 @@ export type ConditionType =
   | 'UpToDate'
   | 'PrimaryAsDeclared'
   | 'SpecValid'
-  | 'SourceFollowed';
+  | 'SourceFollowed'
+  | 'CertificateValid'
+  | 'WorkersHealthy';
 
 interface Definition<Found> {
   readonly id: string;
@@ -92,6 +95,7 @@ export function rule<Found>(definition: Definition<Found>): Rule {
     id,
     section,
     about,
+    raisesCondition: condition !== undefined,
     evaluate: (view) => {
       const found = when(view);
       if (found === null) return null;

@@ -8,13 +8,15 @@ import { decide, type Decision } from '../../core/decide';
 import { OperatingError, messageOf, type ErrorKind } from '../../core/errors';
 import { mergedHistory, type HistoryEntry } from '../../core/history';
 import { LEADERSHIP_TIMING } from '../../core/failover/leadership';
-import { conditionTimes, type ConditionTimes } from '../../core/memory/conditions';
+import { trackConditions, type TrackedCondition } from '../../core/conditions/tracking';
+import { type Troubles } from '../../core/conditions/verdict';
+import { NO_TROUBLES, verdictsOf } from '../../core/conditions/verdicts';
 import { type Observation } from '../../core/observation';
 import { detailOf, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
 import { type HeartbeatAnswer, type Report } from '../../core/protocol';
 import { isFollowing } from '../../core/servers/following';
-import { type Situation } from '../../core/situation';
+import { type Situation, type View } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { statusOf, type SourceTrouble, type Status } from '../../core/status';
@@ -40,6 +42,9 @@ const SWARM_PATIENCE_MS = 1_500;
 /** For so long after a change of role has stopped writes nobody else's records are read. */
 const HURRY_MAX_MS = 1_000;
 
+/** The control loop evaluates conditions at most this often. */
+const TRACK_EVERY_MS = 1_000;
+
 export interface ControllerPorts {
   readonly store: Store;
   readonly swarm: Swarm;
@@ -61,14 +66,6 @@ export interface ControllerPorts {
   readonly meter?: Pick<OperatorMeter, 'round' | 'decided'>;
 }
 
-/** What a person is told beside the decision. */
-interface Troubles {
-  /** Why the last step failed. */
-  readonly failure: string | null;
-  readonly specRefusal: string | null;
-  readonly source: SourceTrouble | null;
-}
-
 export class ClusterController implements ClusterLoop {
   readonly cluster: string;
   readonly #ports: ControllerPorts;
@@ -84,8 +81,9 @@ export class ClusterController implements ClusterLoop {
   /** The former leader's writes fail from now on: leases may be granted. */
   #isTaken = false;
   #decision: Decision | null = null;
-  #troubles: Troubles = { failure: null, specRefusal: null, source: null };
-  #conditions: ConditionTimes = {};
+  #troubles: Troubles = NO_TROUBLES;
+  #conditions: readonly TrackedCondition[] = [];
+  #trackedAtMs = -Infinity;
 
   constructor(
     cluster: string,
@@ -251,16 +249,9 @@ export class ClusterController implements ClusterLoop {
   status(): Status | null {
     const view = this.#memory.view();
     if (view === null) return null;
-    const { specRefusal, ...troubles } = this.#troubles;
-    const refused = specRefusal === null ? null : { message: specRefusal };
-    const decision = this.#decision ?? decide(view.situation);
-    const status = statusOf(view, decision, { ...troubles, specRefusal: refused });
-    this.#conditions = conditionTimes(this.#conditions, status.conditions, view.situation.now);
-    const conditions = status.conditions.map((condition) => {
-      const since = this.#conditions[condition.type]?.since;
-      return since === undefined ? condition : { ...condition, since };
-    });
-    return { ...status, conditions };
+    this.#track(view);
+    const conditions = this.#conditions.map(({ condition }) => condition);
+    return statusOf(view, this.#decision ?? decide(view.situation), conditions);
   }
 
   /** What the web page shows of it; null until the cluster has been looked at once. */
@@ -310,8 +301,11 @@ export class ClusterController implements ClusterLoop {
       this.#ports.log.log(level, 'decided', { cluster: this.cluster, rule, because });
       this.#ports.meter?.decided(rule);
     }
+    const isRepeated = decision.rule === this.#decision?.rule;
     this.#decision = decision;
     if (decision.steps.length === 0) this.#fail(null);
+    // A first attempt at a step is not delayed, but a step that keeps failing must not stop tracking.
+    if (decision.steps.length === 0 || isRepeated) this.#trackIfDue();
     return { hasSteps: decision.steps.length > 0 };
   }
 
@@ -354,6 +348,21 @@ export class ClusterController implements ClusterLoop {
   /** `null`: nothing has failed since. */
   #fail(failure: string | null): void {
     this.#troubles = { ...this.#troubles, failure };
+  }
+
+  /** Keeps `since` and the grace period independent of status requests. */
+  #trackIfDue(): void {
+    // The first second of each phase of a role change is reserved for the change itself.
+    const lastMs = Math.max(this.#trackedAtMs, this.#memory.now.phase?.sinceMs ?? -Infinity);
+    if (this.#ports.clock.monotonicMs() - lastMs < TRACK_EVERY_MS) return;
+    const view = this.#memory.view();
+    if (view !== null) this.#track(view);
+  }
+
+  #track(view: View): void {
+    const verdicts = verdictsOf(view, this.#decision, this.#troubles);
+    this.#conditions = trackConditions(this.#conditions, verdicts, view.situation);
+    this.#trackedAtMs = view.nowMs;
   }
 
   // ── effects ──────────────────────────────────────────────────────────────────────────────

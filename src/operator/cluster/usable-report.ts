@@ -14,7 +14,8 @@ export function troubleWith(view: View | null, server: string): string | null {
   if (view === null) return null;
   try {
     const decision = decide(view.situation);
-    if (server !== view.state.primary) statusOf(view, decision);
+    // Conditions handle their own errors, so they stay off the path of a heartbeat.
+    if (server !== view.state.primary) statusOf(view, decision, []);
     for (const { name } of view.spec.servers) assignmentIn(view, name);
     positionsIn(view);
     return null;

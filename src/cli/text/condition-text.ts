@@ -1,0 +1,33 @@
+/** The part of `pgswarm status` that lists problems, missing evidence and warnings. */
+import { AWAITING_EVIDENCE } from '../../core/conditions/tracking';
+import { SERVER_UNAVAILABLE } from '../../core/conditions/verdict';
+import { type Condition, type Status } from '../../core/status';
+import { fold, type Paint } from './output';
+import { ago } from './quantity-text';
+
+export function conditionLines(
+  { conditions, warnings = [] }: Status,
+  now: Date,
+  paint: Paint,
+): readonly string[] {
+  // One unavailable server affects many conditions. They share an entry so that the cause stands out.
+  const unknown = conditions.filter(({ reason }) =>
+    [SERVER_UNAVAILABLE, AWAITING_EVIDENCE].includes(reason),
+  );
+  const failed = conditions.filter((each) => each.status === 'False' && !unknown.includes(each));
+  const labelled = (label: string, text: string): string =>
+    fold(`${paint('warn', label)}: ${text}`, 2).trimStart();
+  return [
+    ...failed.map((each) => failureText(each, now, paint)),
+    ...[...new Set(unknown.map(({ message }) => message))].map((message) => {
+      const types = unknown.filter((each) => each.message === message).map(({ type }) => type);
+      return labelled('unknown', `${types.join(', ')} (${message})`);
+    }),
+    ...warnings.map(({ message }) => labelled('warning', message)),
+  ];
+}
+
+function failureText({ type, reason, message, since }: Condition, now: Date, paint: Paint): string {
+  const age = since === undefined ? '' : `, since ${ago(since, now)}`;
+  return `${paint('warn', `not ${type}`)}: ${reason}${age}\n${fold(message, 2)}`;
+}

@@ -1,0 +1,61 @@
+/** Turns verdicts into conditions: applies the grace period and records when each status changed. */
+import { type ConditionType } from '../rules/rule';
+import { type Situation } from '../situation';
+import { type ConditionVerdict } from './verdicts';
+
+export interface Condition {
+  readonly type: ConditionType;
+  readonly status: 'True' | 'False';
+  readonly reason: string;
+  readonly message: string;
+  /** When the leading operator saw `status` change (ISO 8601); absent if no operator answers. */
+  readonly since?: string;
+}
+
+export interface TrackedCondition {
+  readonly condition: Condition;
+  /** On the leader's monotonic clock; null while there is evidence. */
+  readonly unknownSinceMs: number | null;
+}
+
+/** Long enough to replace a container and take its first measurements. */
+export const GRACE_MS = 60_000;
+export const AWAITING_EVIDENCE = 'AwaitingEvidence';
+
+/** Without history there is no grace period. */
+export const conditionOf = ({ type, kind, reason, message }: ConditionVerdict): Condition => ({
+  type,
+  status: kind === 'met' || kind === 'inactive' ? 'True' : 'False',
+  reason,
+  message,
+});
+
+/** The grace period only extends True, so losing evidence never clears a False condition. */
+export function trackConditions(
+  before: readonly TrackedCondition[],
+  verdicts: readonly ConditionVerdict[],
+  { now, nowMs }: Pick<Situation, 'now' | 'nowMs'>,
+): readonly TrackedCondition[] {
+  return verdicts.map((verdict) => {
+    const { condition: previous, unknownSinceMs: earlierMs } =
+      before.find(({ condition }) => condition.type === verdict.type) ?? {};
+    const unknownSinceMs = unknownSince(verdict, earlierMs ?? nowMs, nowMs);
+    const isInGrace =
+      unknownSinceMs !== null && nowMs - unknownSinceMs < GRACE_MS && mayWait(previous);
+    const condition = conditionOf(
+      isInGrace ? { ...verdict, kind: 'inactive', reason: AWAITING_EVIDENCE } : verdict,
+    );
+    const since = previous?.status === condition.status ? previous.since : undefined;
+    return { condition: { ...condition, since: since ?? now }, unknownSinceMs };
+  });
+}
+
+const unknownSince = (
+  { kind, forMs = 0 }: ConditionVerdict,
+  earlierMs: number,
+  nowMs: number,
+): number | null => (kind === 'unknown' ? Math.min(earlierMs, nowMs - forMs) : null);
+
+/** A new cluster also needs time for its first measurements. */
+const mayWait = (previous: Condition | undefined): boolean =>
+  previous?.status === 'True' || previous?.reason === 'Creating';

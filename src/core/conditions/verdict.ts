@@ -1,0 +1,70 @@
+/** The input and the result of a condition check. */
+import { type ConditionType } from '../rules/rule';
+import { type View } from '../situation';
+
+export interface Verdict {
+  /**
+   * - `met`: recent evidence shows that the condition holds.
+   * - `failed`: evidence shows that it does not.
+   * - `unknown`: evidence is missing or stale.
+   * - `inactive`: there is nothing to verify, so the condition is True but claims nothing.
+   */
+  readonly kind: 'met' | 'failed' | 'unknown' | 'inactive';
+  readonly reason: string;
+  readonly message: string;
+  /** For `unknown`: how long evidence is already known to have been missing. */
+  readonly forMs?: number;
+}
+
+/** Problems that the operator encountered outside the rules. */
+export interface Troubles {
+  /** Why a new spec was rejected; the last valid one remains in effect. */
+  readonly specRefusal: string | null;
+  /** Why the last step failed. */
+  readonly failure: string | null;
+  /** Null if the last poll of the Git repository succeeded; absent if there was no poll. */
+  readonly source?: SourceTrouble | null;
+}
+
+export interface SourceTrouble {
+  /** Stable word in CamelCase. */
+  readonly reason: string;
+  readonly message: string;
+}
+
+export interface CheckContext extends Troubles {
+  /** The rules' diagnosis of a condition. The absence of an objection is not evidence. */
+  readonly objection: (type: ConditionType) => Verdict | null;
+}
+
+export type Check = (view: View, context: CheckContext) => Verdict;
+
+/** The only reason that means "verified". */
+export const VERIFIED = 'AsDeclared';
+
+const verdict =
+  (kind: Verdict['kind']) =>
+  (reason: string, message: string): Verdict => ({ kind, reason, message });
+
+export const failed = verdict('failed');
+export const unknown = verdict('unknown');
+export const inactive = verdict('inactive');
+export const met = (message: string): Verdict => ({ kind: 'met', reason: VERIFIED, message });
+export const notConfigured = (message: string): Verdict => inactive('NotConfigured', message);
+
+export const SERVER_UNAVAILABLE = 'ServerUnavailable';
+
+/** Alerts ignore `ServerUnavailable`, so it must not hide a problem on a different server. */
+const severity = ({ kind, reason }: Verdict): number =>
+  ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE ? 2 : 3, failed: 4 })[kind];
+
+/** The most severe verdict, with the messages of all that are equally severe. */
+export function worstOf(verdicts: readonly (Verdict | null)[]): Verdict | null {
+  const sorted = verdicts
+    .filter((each) => each !== null)
+    .toSorted((a, b) => severity(b) - severity(a));
+  const [worst] = sorted;
+  if (worst === undefined) return null;
+  const equal = sorted.filter((each) => severity(each) === severity(worst));
+  return { ...worst, message: equal.map(({ message }) => message).join('; ') };
+}

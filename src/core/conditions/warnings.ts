@@ -1,0 +1,25 @@
+/** Risks that deserve attention even if every condition is True. */
+import { type View } from '../situation';
+import { backupListStaleness, checkRunningServers } from './evidence';
+import { usableBackups } from './recovery';
+
+export interface Warning {
+  readonly reason: string;
+  readonly message: string;
+}
+
+export function warningsOf(view: View): readonly Warning[] {
+  const { state, situation, spec } = view;
+  if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
+  if (usableBackups(view).length > 0) return [];
+  const doubt = checkRunningServers(view, backupListStaleness);
+  if (doubt !== null) {
+    return [
+      { reason: 'BackupsUnknown', message: `No backup is known to exist: ${doubt.message}.` },
+    ];
+  }
+  const isDamaged = view.servers.some(({ report }) => report !== null && report.backups.length > 0);
+  const where = spec.archive.remote === undefined ? '' : ' on the servers';
+  const message = `No ${isDamaged ? 'usable ' : ''}backup exists${where}. To take one, run: pgswarm backup ${spec.cluster}`;
+  return [{ reason: 'NoBackup', message }];
+}
