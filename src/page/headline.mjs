@@ -30,7 +30,7 @@ export const badge = (phase) =>
  * @param {number} nowMs
  */
 export function headline(cluster, nowMs) {
-  const { primary, term, timeline, generation, synchronous, lastChange } = cluster;
+  const { primary, term, timeline, generation, synchronous, lastChange, endpoints = [] } = cluster;
   return h(
     'header',
     { class: 'headline' },
@@ -40,6 +40,7 @@ export function headline(cluster, nowMs) {
       'dl',
       { class: 'facts' },
       fact('primary', primary ?? 'none'),
+      endpoints.length > 0 && fact('endpoint', endpoints.join(', ')),
       fact('term', term),
       fact('timeline', timeline ?? 'unknown'),
       fact('generation', generation),
@@ -103,15 +104,32 @@ export const troublesOf = (conditions) => conditions.filter(({ status }) => stat
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
-export function attention({ conditions: all, decision: { because } }, nowMs) {
+export function attention({ conditions: all, warnings = [], decision: { because } }, nowMs) {
   const troubles = troublesOf(all);
-  if (troubles.length === 0) return null;
+  if (troubles.length + warnings.length === 0) return null;
+  // One unavailable server affects many conditions. They share an entry so that the cause stands out.
+  const unknown = troubles.filter(({ reason }) => reason === 'ServerUnavailable');
+  const failed = troubles.filter((each) => !unknown.includes(each));
   return h(
     'section',
     { class: 'attention', 'aria-label': 'What needs attention' },
-    h('ul', { class: 'conditions' }, ...troubles.map((each) => trouble(each, because, nowMs))),
+    h(
+      'ul',
+      { class: 'conditions' },
+      ...failed.map((each) => trouble(each, because, nowMs)),
+      unknown.length > 0 &&
+        warning({
+          reason: 'ServerUnavailable',
+          message: `Unknown while a server is unavailable: ${unknown.map(({ type }) => words(type)).join(', ')}`,
+        }),
+      ...warnings.map(warning),
+    ),
   );
 }
+
+/** @param {import('../core/conditions/warnings').Warning} warning */
+const warning = ({ reason, message }) =>
+  h('li', { class: 'warning', 'data-key': reason }, icon('warn'), h('strong', {}, message));
 
 /**
  * The decision of this moment: what is done, or what is waited for, and what else was found.
@@ -129,9 +147,12 @@ export function decision({
     troublesOf(conditions).some(({ message }) => message.includes(sentence));
   const others = findings.filter((each) => !isSaid(each.because));
   const isQuiet = rule === 'steady';
+  // The operator is also idle when it cannot fix a problem, such as a rejected spec.
+  if (isQuiet && troublesOf(conditions).length > 0) return null;
+  const isBusy = steps.length > 0 || change !== null;
   const [title, tone] = isQuiet
-    ? ['Nothing to do', 'good']
-    : steps.length > 0 || change !== null
+    ? ['Nothing to do', 'idle']
+    : isBusy
       ? ['Now it does', 'busy']
       : ['Now it waits', PHASES[phase].tone];
   return h(
@@ -140,7 +161,7 @@ export function decision({
     h(
       'p',
       { class: 'because' },
-      icon(isQuiet ? 'good' : steps.length > 0 || change !== null ? 'change' : 'wait'),
+      icon(isQuiet ? 'none' : isBusy ? 'change' : 'wait'),
       h('strong', {}, `${title}:`),
       h('span', {}, because),
       h('code', { title: 'the rule that decided' }, rule),
@@ -182,27 +203,25 @@ function phases({ kind, from, to, phase }) {
  */
 export function conditions({ conditions: all }) {
   const fine = all.filter(({ status }) => status === 'True');
+  const verified = fine.filter(({ reason }) => reason === 'AsDeclared');
+  const inactive = fine.filter((each) => !verified.includes(each));
+  const counts = Object.entries({
+    met: verified.length,
+    'not met': all.length - fine.length,
+    'not checked': inactive.length,
+  }).flatMap(([label, count]) => (count === 0 ? [] : [`${count} ${label}`]));
   return h(
     'section',
     { class: 'panel', id: 'conditions', 'aria-labelledby': 'conditions-title' },
-    h(
-      'h2',
-      { id: 'conditions-title' },
-      'Conditions',
-      h(
-        'small',
-        {},
-        fine.length === all.length ? 'all are met' : `${fine.length} of ${all.length} are met`,
-      ),
-    ),
+    h('h2', { id: 'conditions-title' }, 'Conditions', h('small', {}, counts.join(', '))),
     h(
       'ul',
       { class: 'conditions fine' },
-      ...fine.map(({ type, message }) =>
+      ...[...verified, ...inactive].map(({ type, reason, message }) =>
         h(
           'li',
-          { 'data-key': type },
-          icon('good'),
+          { 'data-key': type, class: reason !== 'AsDeclared' && 'inactive' },
+          icon(reason === 'AsDeclared' ? 'good' : 'none'),
           h('div', {}, h('strong', {}, words(type)), h('p', {}, message)),
         ),
       ),

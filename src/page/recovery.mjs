@@ -9,6 +9,10 @@ import { age, clock, count, day, size, span, ticks } from './format.mjs';
 
 const BACKUPS_SHOWN = 6;
 
+/** @param {BackupStatus} backup */
+const confirmedOn = ({ on, unconfirmedOn = [] }) =>
+  on.filter((name) => !unconfirmedOn.includes(name));
+
 /**
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
@@ -33,13 +37,17 @@ export function recovery(cluster, nowMs) {
         'small',
         {},
         oldestMs === null
-          ? 'nothing to restore from yet'
+          ? servers.every(({ known }) => known)
+            ? 'nothing to restore from yet'
+            : 'no backup is known'
           : `${count(backups.length, 'backup')}, ${span(nowMs - oldestMs)} back`,
       ),
     ),
     underWay(cluster),
     oldestMs !== null && windows(cluster, { fromMs: oldestMs, nowMs }),
     backups.length > 0 && table(backups, nowMs),
+    cluster.offSiteSummary != null &&
+      h('p', { class: 'note' }, `Off site: ${cluster.offSiteSummary}`),
     schedules(cluster, nowMs),
   );
 }
@@ -72,7 +80,7 @@ function windows({ servers, backups }, { fromMs, nowMs }) {
           { class: 'track' },
           bar(server, at),
           ...backups
-            .filter(({ on }) => on.includes(server.name))
+            .filter((backup) => confirmedOn(backup).includes(server.name))
             .map((backup) =>
               h('span', {
                 class: `mark ${backup.problem === null ? backup.method : 'wrong'}`,
@@ -139,7 +147,8 @@ const moment = (at) => `${day(at)} ${clock(at)}`;
 
 /** @param {ServerStatus} server */
 function trouble({ archive }) {
-  const because = archive?.recoveryWindow?.because ?? null;
+  const window = archive?.recoveryWindow ?? null;
+  const because = window === null ? 'the recovery window is unknown' : window.because;
   return because !== null && h('p', { class: 'note' }, because);
 }
 
@@ -180,7 +189,9 @@ function table(backups, nowMs) {
  * @param {BackupStatus} backup
  * @param {number} nowMs
  */
-function backupRow({ id, method, parent, stoppedAt, bytes, on, verifiedAt, problem }, nowMs) {
+function backupRow(backup, nowMs) {
+  const { id, method, parent, stoppedAt, bytes, verifiedAt, problem } = backup;
+  const confirmed = confirmedOn(backup);
   return h(
     'tr',
     { 'data-key': id },
@@ -191,15 +202,23 @@ function backupRow({ id, method, parent, stoppedAt, bytes, on, verifiedAt, probl
       h('small', {}, method === 'base' ? (parent === null ? 'base' : 'incremental') : method),
     ),
     h('td', {}, size(bytes)),
-    h('td', {}, on.join(', ')),
+    h(
+      'td',
+      {},
+      backup.on
+        .map((name) => (confirmed.includes(name) ? name : `${name} (unconfirmed)`))
+        .join(', '),
+    ),
     h(
       'td',
       { class: problem === null ? '' : 'no' },
       problem !== null
         ? h('span', {}, icon('bad'), problem)
-        : verifiedAt === null
-          ? 'not yet'
-          : h('span', { class: 'yes' }, icon('good'), time(verifiedAt, age(verifiedAt, nowMs))),
+        : confirmed.length === 0
+          ? 'unknown'
+          : verifiedAt === null
+            ? 'not yet'
+            : h('span', { class: 'yes' }, icon('good'), time(verifiedAt, age(verifiedAt, nowMs))),
     ),
   );
 }

@@ -45,7 +45,7 @@ const nobody = () =>
 
 /** @param {Pick<ServerStatus, 'state' | 'streaming' | 'late'>} server */
 export const isFollowing = ({ state, streaming, late }) =>
-  streaming || (late && state !== 'behind the archive' && state !== 'unknown');
+  streaming || (late && /^(streaming|from the archive)/.test(state));
 
 /**
  * The arrow from the primary, with how far behind it ends.
@@ -191,7 +191,16 @@ function archive({ archive: seen }, nowMs) {
         : lastArchivedAt === null
           ? 'nothing archived yet'
           : h('span', {}, 'last WAL ', time(lastArchivedAt, age(lastArchivedAt, nowMs)));
-  return row('archive', state, waiting > 0 && `, ${waiting} waiting`, free);
+  return row('archive', state, lagText(seen.behindMs), waiting > 0 && `, ${waiting} waiting`, free);
+}
+
+/** The lag is measured about once a second, so smaller values are noise. */
+const LAG_SHOWN_MS = 5000;
+
+/** @param {number | null} behindMs */
+function lagText(behindMs) {
+  if (behindMs === null) return ', lag unknown';
+  return behindMs > LAG_SHOWN_MS && h('span', { class: 'no' }, `, ${span(behindMs)} behind`);
 }
 
 /**

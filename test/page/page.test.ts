@@ -144,6 +144,15 @@ describe('the web page in a browser', function () {
     expect(Math.min(...times)).to.be.below(UPDATE_MAX_MS);
   });
 
+  it('warns that no backup exists, and shows unconfigured features in grey', async () => {
+    await open();
+    served.say = () => changed(lifeOf(running())[0]);
+    await page.waitForSelector('.warning');
+    expect(await text('.warning')).to.include('No backup exists');
+    expect(await text('.inactive[data-key=BackupRecent]')).to.include('no backup schedule');
+    expect(await count('.inactive .icon-good')).to.equal(0);
+  });
+
   it('says what is wrong, and why', async () => {
     await open();
     const since = new Date(Date.now() - 3_600_000).toISOString();
@@ -156,6 +165,7 @@ describe('the web page in a browser', function () {
       /^not Ready.*ArchiveFails.*since 1 h.*what to do.*the disk is full$/,
     );
     expect(await text('.answer')).to.equal('Clients cannot write');
+    expect(await text('body')).to.not.include('Nothing to do');
     expect(await page.title()).to.match(/^\(1\) orders/);
     const runbook = (await inPage("document.querySelector('.trouble a').href")) as string;
     await page.goto(runbook);
