@@ -218,6 +218,8 @@ export interface LogicalReport {
   readonly isDone: boolean;
   /** Of a publication, or of what the spec has no more; null: there is none. */
   readonly problem: string | null;
+  /** Published tables that lack a replica identity: their number, and the first few names. */
+  readonly withoutIdentity?: { readonly count: number; readonly names: readonly string[] };
   /** In the spec's order. */
   readonly subscriptions: readonly {
     readonly name: string;

@@ -34,6 +34,7 @@ import { badlyPlacedLead } from './failover/swarm-lead';
 import { lossOf, type Subscription } from './replication/lost-changes';
 import { seenFromUpstream, type ReplicationStatus } from './replication/seen-from-upstream';
 import { describeSet } from './replication/sync';
+import { unsafeSlotsOf, type UnsafeSlot } from './replication/subscribers';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -89,6 +90,8 @@ export interface Status {
   readonly offSite?: OffSiteStatus;
   /** What follows another PostgreSQL, as its primary says; absent: nothing, or it has not said it lately. */
   readonly subscriptions?: readonly SubscriptionStatus[];
+  /** Failover slots that are not synchronized to every standby; absent if there are none. */
+  readonly unsafeSlots?: readonly UnsafeSlot[];
   /** In the spec's order. */
   readonly schedules: readonly ScheduleStatus[];
   /** The decision of this moment: rule id and sentence. */
@@ -207,6 +210,7 @@ export function statusOf(
     ...offSiteStatus(view),
     ...swarmLeadOf(view),
     ...subscriptionsOf(view),
+    ...unsafeSlotsOf(view),
     schedules: schedulesOf(view),
     decision: { rule: decision.rule, because: decision.because },
   };

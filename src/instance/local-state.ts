@@ -292,7 +292,8 @@ export class LocalState {
     const problem = logical?.problem ?? null;
     if (publications.length + subscriptions.length === 0 && problem === null) return {};
     const isDone = this.isLogicalMade;
-    return { logical: { isDone, problem, subscriptions: logical?.subscriptions ?? [] } };
+    const { of: _, ...found } = logical ?? { of: null, subscriptions: [] };
+    return { logical: { ...found, isDone, problem } };
   }
 
   #declared(): { readonly declared?: DeclaredReport } {

@@ -256,4 +256,37 @@ describe('tables that follow another PostgreSQL', function () {
     await publish();
     expect(publisher.sql('select pubname from pg_publication')).to.equal('theirs');
   });
+
+  it('copy every row of a table with row-level security, or report why they cannot', async () => {
+    subscriber.sql('truncate orders');
+    publisher.sql(
+      'alter table orders enable row level security; create policy one on orders using (id = 1)',
+    );
+    await publish(publication());
+    expect(await problemOf(sales)).to.match(
+      /^could not copy "public"."orders": row-level security/,
+    );
+    expect(slots()).to.equal('0');
+    publisher.sql('alter role copy bypassrls');
+    expect(await problemOf(sales)).to.equal(null);
+    await areSame();
+    await subscribe();
+  });
+
+  it('are reported if they publish updates without a replica identity', async () => {
+    publisher.sql(
+      'create table log (id int) partition by list (id); create table log_1 partition of log default',
+    );
+    const missing = async (more: Partial<PublicationSpec> = {}): Promise<readonly string[]> => {
+      const { problems, withoutIdentity } = await publish(publication({ tables: [], ...more }));
+      expect(problems).to.deep.equal([]);
+      return withoutIdentity;
+    };
+    expect(await missing()).to.deep.equal(['postgres.public.log_1', 'postgres.public.notes']);
+    publisher.sql(
+      'alter table notes replica identity full; alter publication sales set (publish_via_partition_root)',
+    );
+    expect(await missing()).to.deep.equal(['postgres.public.log_1']);
+    expect(await missing({ publish: ['insert'] })).to.deep.equal([]);
+  });
 });

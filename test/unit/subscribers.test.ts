@@ -9,7 +9,11 @@ import { judgeCandidates } from '../../src/core/failover/candidates';
 import { forecast } from '../../src/core/forecast';
 import { areSlotsCopied, type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { type PrimaryReport, type Task } from '../../src/core/protocol';
-import { leftBehindBy, SLOTS_TIMEOUT_MS } from '../../src/core/replication/subscribers';
+import {
+  leftBehindBy,
+  SLOTS_TIMEOUT_MS,
+  unsafeSlotsOf,
+} from '../../src/core/replication/subscribers';
 import { viewOf, type Situation } from '../../src/core/situation';
 import { round, running, withReport, withSpec, withState } from '../support/world';
 
@@ -60,6 +64,14 @@ function streaming(situation: Situation, names: readonly string[]): Situation {
 }
 
 describe('logical subscribers', () => {
+  it('have an unsafe slot until every standby has a usable copy', () => {
+    expect(unsafeSlotsOf(viewIn(subscribed))).to.deep.equal({});
+    const pending = withReport(subscribed, 'pg3', { logicalSlots: [{ ...COPY, usable: false }] });
+    expect(unsafeSlotsOf(viewIn(pending)).unsafeSlots).to.deep.equal([
+      { name: 'feed', missingOn: ['pg3'] },
+    ]);
+  });
+
   it('wait for the standbys that stream, and for nobody where there are none', () => {
     expect(awaitedIn(quiet)).to.equal(undefined);
     expect(awaitedIn(subscribed)).to.deep.equal(['pgswarm_pg2', 'pgswarm_pg3']);

@@ -32,7 +32,26 @@ select pubname as name, puballtables as "hasAllTables",
     case when pubdelete then 'delete' end, case when pubtruncate then 'truncate' end], null)) as publish
   from pg_publication p`;
 
+/** Tables on which the publications in $1 make UPDATE or DELETE fail. Each partition needs its own identity. */
+const WITHOUT_IDENTITY = `
+with published as (
+  select t.relid from pg_publication, pg_get_publication_tables(pubname::text) t
+   where pubname::text in (select json_array_elements_text($1::json)) and (pubupdate or pubdelete))
+select format('%I.%I.%I', current_database(), nspname, relname) as name
+  from pg_class c join pg_namespace n on n.oid = relnamespace
+ where c.oid in (select relid from published
+                 union select part.relid::oid from (
+                   select relid from published join pg_class on oid = relid where relkind = 'p'
+                   offset 0) p, pg_partition_tree(p.relid) part)
+   and relkind = 'r' and relreplident <> 'f'
+   and not exists (
+     select from pg_index where indrelid = c.oid and indisvalid and indimmediate
+        and (relreplident = 'd' and indisprimary or relreplident = 'i' and indisreplident))
+ order by 1`;
+
 export interface PublicationsOutcome {
+  /** Published tables that need a replica identity and have none. */
+  readonly withoutIdentity: readonly string[];
   readonly problems: readonly string[];
   /** What was corrected. */
   readonly done: readonly string[];
@@ -44,21 +63,24 @@ export async function ensurePublications(
 ): Promise<PublicationsOutcome> {
   const connection = new LocalConnection(address);
   const changes = new Changes(connection);
+  const withoutIdentity: string[] = [];
   try {
     const notes = await ask<{ database: string; note: string }>(connection, GIVEN);
     const databases = new Set([...notes, ...wanted].map(({ database }) => database));
     for (const database of databases) {
-      await ensureIn({ ...address, database }, changes, {
+      const tables = await ensureIn({ ...address, database }, changes, {
         wanted: wanted.filter((each) => each.database === database),
         given: givenIn(notes.find((each) => each.database === database)?.note ?? '[]'),
       });
+      withoutIdentity.push(...tables);
     }
   } finally {
     connection.close();
   }
-  return changes;
+  return { problems: changes.problems, done: changes.done, withoutIdentity };
 }
 
+/** Returns the published tables that lack a replica identity. */
 async function ensureIn(
   address: LocalAddress & { readonly database: string },
   all: Changes,
@@ -66,7 +88,7 @@ async function ensureIn(
     wanted,
     given,
   }: { readonly wanted: readonly PublicationSpec[]; readonly given: readonly string[] },
-): Promise<void> {
+): Promise<readonly string[]> {
   const { database } = address;
   const connection = new LocalConnection(address);
   const changes = all.on(connection);
@@ -81,8 +103,12 @@ async function ensureIn(
       );
       if (await changes.makeTogether(change.statements)) made = change.given;
     }
+    const names = JSON.stringify(wanted.map(({ name }) => name));
+    const tables = await ask<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);
+    return tables.map(({ name }) => name);
   } catch (error) {
     all.problems.push(`publications of the database ${database}: ${messageOf(error)}`);
+    return [];
   } finally {
     connection.close();
   }

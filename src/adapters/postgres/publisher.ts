@@ -45,6 +45,11 @@ select json_build_object(
   'tables', (
     select coalesce(json_agg(distinct jsonb_build_object('schema', schemaname, 'table', tablename)), '[]')
       from pg_publication_tables where pubname in (${names})),
+  'restricted', (
+    select coalesce(json_agg(distinct jsonb_build_object('schema', schemaname, 'table', tablename)), '[]')
+      from pg_publication_tables join pg_namespace n on nspname = schemaname
+      join pg_class c on relnamespace = n.oid and relname = tablename
+     where pubname in (${names}) and row_security_active(c.oid)),
   'slot', (
     select json_build_object(
         'isActive', active,

@@ -209,7 +209,7 @@ select rolpassword, rolcanlogin, rolreplication,
 /** What `RoleSeen` and `DatabaseSeen` have of every role and database. */
 export const ROLES_SEEN = `
 select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLimit",
-       rolpassword as verifier, rolreplication as "canReplicate",
+       rolpassword as verifier, rolreplication as "canReplicate", rolbypassrls as "canBypassRls",
        (select coalesce(json_agg(pg_get_userbyid(m.roleid)), '[]')
           from pg_auth_members m where m.member = r.oid) as "memberOf",
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each

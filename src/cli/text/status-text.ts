@@ -58,6 +58,10 @@ function remarks(status: Status, now: Date): readonly string[] {
     ...archivesText(status),
     ...offSiteText(status),
     ...subscriptionsText(status),
+    ...(status.unsafeSlots ?? []).map(
+      ({ name, missingOn }) =>
+        `slot ${name}: not safe for failover, not synchronized to ${missingOn.join(', ')}`,
+    ),
     ...(rehearsalUnderWay === null ? [] : [rehearsalUnderWay]),
     ...(lastDrill === null ? [] : [drillText(lastDrill, now)]),
   ];

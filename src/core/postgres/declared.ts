@@ -14,6 +14,7 @@ export interface RoleSeen {
   readonly settings: readonly string[];
   /** It may replicate; absent: it may not. */
   readonly canReplicate?: boolean;
+  readonly canBypassRls?: boolean;
 }
 
 export interface DatabaseSeen {
@@ -37,6 +38,7 @@ interface Given {
   readonly memberOf: readonly string[];
   readonly settings: readonly string[];
   readonly replication?: true;
+  readonly bypassrls?: true;
 }
 
 /**
@@ -59,7 +61,7 @@ export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): re
   const present = settingsSeen(seen);
   const before = givenBy(present.get(GIVEN));
   const groups = seen?.memberOf ?? [];
-  const canReplicate = seen?.canReplicate ?? false;
+  const attributes = replicationAttributes(role, seen, before);
   const wanted = byLowerCase(role.settings);
   // What was there before it was declared is a person's.
   const given: Given = {
@@ -67,15 +69,10 @@ export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): re
       (group) => before.memberOf.includes(group) || !groups.includes(group),
     ),
     settings: [...wanted.keys()].toSorted(),
-    ...(role.replication === true && (before.replication === true || !canReplicate)
-      ? { replication: true }
-      : {}),
+    ...attributes.given,
   };
   return [
-    ...(role.replication === true && !canReplicate ? [`alter role ${name} replication`] : []),
-    ...(role.replication !== true && before.replication === true && canReplicate
-      ? [`alter role ${name} noreplication`]
-      : []),
+    ...attributes.statements,
     ...before.memberOf
       .filter((group) => !role.memberOf.includes(group) && groups.includes(group))
       .map((group) => `revoke ${quoted(group)} from ${name}`),
@@ -84,6 +81,32 @@ export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): re
       .map((group) => `grant ${quoted(group)} to ${name}`),
     ...settingStatements(`role ${name}`, { wanted, present, given }),
   ];
+}
+
+/**
+ * Grants the attributes of `access: replication`, or revokes those that pgswarm granted. Without
+ * BYPASSRLS, the initial copy of a subscription omits the rows that a policy hides.
+ */
+function replicationAttributes(
+  role: RoleSpec,
+  seen: RoleSeen | undefined,
+  before: Given,
+): { readonly statements: readonly string[]; readonly given: Partial<Given> } {
+  const present = {
+    replication: seen?.canReplicate === true,
+    bypassrls: seen?.canBypassRls === true,
+  };
+  const all = ['replication', 'bypassrls'] as const;
+  const alter = `alter role ${quoted(role.name)}`;
+  if (role.replication !== true) {
+    const revoked = all.filter((each) => before[each] === true && present[each]);
+    return { statements: revoked.map((each) => `${alter} no${each}`), given: {} };
+  }
+  const granted = all.filter((each) => before[each] === true || !present[each]);
+  return {
+    statements: all.filter((each) => !present[each]).map((each) => `${alter} ${each}`),
+    given: Object.fromEntries(granted.map((each) => [each, true])),
+  };
 }
 
 interface Settings {
@@ -190,7 +213,7 @@ export const extensionStatements = (
 /** A role may change its own settings, this one as well. */
 function givenBy(note: string | undefined): Given {
   try {
-    const { memberOf, settings, replication } = JSON.parse(note ?? '{}') as Record<
+    const { memberOf, settings, replication, bypassrls } = JSON.parse(note ?? '{}') as Record<
       keyof Given,
       unknown
     >;
@@ -198,6 +221,7 @@ function givenBy(note: string | undefined): Given {
       memberOf: textsOf(memberOf),
       settings: textsOf(settings),
       ...(replication === true ? { replication } : {}),
+      ...(bypassrls === true ? { bypassrls } : {}),
     };
   } catch {
     return { memberOf: [], settings: [] };

@@ -7,6 +7,7 @@ import { type PublisherSpec } from '../spec/spec';
 import { literal, quotedName } from './declared';
 import { isSameList, tableText, type TableName } from './publications';
 import { renderConnectionWords } from './settings';
+import { listNames, NAMES_MAX } from './contents';
 
 export interface SubscriptionWanted {
   readonly name: string;
@@ -45,6 +46,8 @@ export interface PublisherSeen {
   /** Those that there are of the ones that are asked for, and their tables. */
   readonly publications: readonly string[];
   readonly tables: readonly TableName[];
+  /** The tables whose row-level security policies apply to the subscription's role. */
+  readonly restricted?: readonly TableName[];
   readonly slot: {
     readonly isActive: boolean;
     /** The publisher has removed WAL that it still needed. */
@@ -98,7 +101,7 @@ export function subscriptionChange(
     // PostgreSQL only warns, and then fails at every change from before the publication was made.
     return waiting(`the publisher has no publication ${unknown.join(', ')}`);
   }
-  const problem = tablesProblem(wanted, tables);
+  const problem = tablesProblem(wanted, tables) ?? rowSecurityProblem(publisher, tables);
   if (seen !== undefined) {
     const isDue = seen.isEnabled && problem === null;
     return { statements: corrected(wanted, seen, isDue ? { publisher, tables } : null), problem };
@@ -135,6 +138,18 @@ function tablesProblem(
   }
   if (filled.length === 0) return null;
   return `in the database ${database} there are rows in ${named(filled)}, which has no primary key, so that rows would be there twice: TRUNCATE it, or give it a key`;
+}
+
+/** Policies filter only the initial copy, so tables that are already copied are not affected. */
+function rowSecurityProblem(
+  { restricted = [] }: PublisherSeen,
+  { followed }: TablesSeen,
+): string | null {
+  const copied = new Set(followed.filter(({ isCopied }) => isCopied).map(tableText));
+  const names = restricted.map(tableText).filter((name) => !copied.has(name));
+  if (names.length === 0) return null;
+  const tables = listNames({ count: names.length, names: names.slice(0, NAMES_MAX) });
+  return `could not copy ${tables}: row-level security on the publisher may hide rows. Give the subscription's role the BYPASSRLS attribute there`;
 }
 
 const waiting = (problem: string): SubscriptionChange => ({ statements: [], problem });
@@ -282,6 +297,8 @@ export function renderPublisher(
     application_name: slot,
     sslmode: tls === 'required' ? 'require' : 'prefer',
     ...(majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
+    // Fail instead of omitting rows if a policy appears between our check and the initial copy.
+    options: '-c row_security=off',
     target_session_attrs: 'primary',
     connect_timeout: 5,
     // A subscription's worker does not heed `connect_timeout` (libpq's `PQconnectPoll`).

@@ -24,6 +24,7 @@ import { isReconnecting, syncOfNewPrimary } from './sync-candidates';
 import { type ServerView, type View } from '../situation';
 import { cascaded } from './cascade';
 import { isDelayed } from './delayed';
+import { isShared } from '../shared-storage/shared-storage';
 
 const slotsOf = (server: ServerView | null): readonly LogicalSlotReport[] =>
   server?.lastReport?.logicalSlots ?? [];
@@ -153,6 +154,26 @@ const lostWith = (view: View, target: ServerView): readonly LogicalSlotReport[] 
 /** How many subscribers could not go on from `server`. */
 export const subscribersLostWith = (view: View, server: ServerView): number =>
   lostWith(view, server).filter(({ failover }) => failover).length;
+
+export interface UnsafeSlot {
+  readonly name: string;
+  /** The standbys that are not known to have a usable copy. */
+  readonly missingOn: readonly string[];
+}
+
+/** The failover slots that a change of primary could lose. */
+export function unsafeSlotsOf(view: View): { readonly unsafeSlots?: readonly UnsafeSlot[] } {
+  if (isShared(view)) return {};
+  const standbys = view.servers.filter((each) => each !== view.primary && !isDelayed(each.spec));
+  const unsafeSlots = slotsOf(view.primary)
+    .filter(isKept)
+    .map((slot) => ({
+      name: slot.name,
+      missingOn: standbys.filter((each) => !hasCopy(each, slot)).map(({ name }) => name),
+    }))
+    .filter(({ missingOn }) => missingOn.length > 0);
+  return unsafeSlots.length === 0 ? {} : { unsafeSlots };
+}
 
 /** For the end of a sentence about the new primary. */
 export function withoutSlots(view: View, successor: string | null): string {

@@ -6,6 +6,7 @@ import { lossOf, type Subscription } from '../replication/lost-changes';
 import { type View } from '../situation';
 import { type ClusterState, type Loss } from '../state';
 import { rule, type Rule } from './rule';
+import { listNames } from '../postgres/contents';
 
 interface Difference {
   readonly reason: 'BeingMade' | 'ServersTooOld' | 'StatementRefused';
@@ -33,6 +34,7 @@ interface LogicalDifference {
     | 'BeingMade'
     | 'ServersTooOld'
     | 'StatementRefused'
+    | 'ReplicaIdentityMissing'
     | 'SubscriptionStandsStill'
     | 'SubscriptionLacksChanges';
   readonly sentence: string;
@@ -58,7 +60,7 @@ function logicalDifferenceIn({ spec, state, primary }: View): LogicalDifference 
 
 function troubleIn(
   server: string,
-  { problem, subscriptions }: NonNullable<Report['logical']>,
+  { problem, subscriptions, withoutIdentity }: NonNullable<Report['logical']>,
   { losses }: ClusterState,
 ): LogicalDifference | null {
   const standing = subscriptions.flatMap((each) =>
@@ -73,6 +75,10 @@ function troubleIn(
   });
   if (lacking.length > 0) {
     return { reason: 'SubscriptionLacksChanges', sentence: lacking.join('; ') };
+  }
+  if (problem === null && withoutIdentity !== undefined && withoutIdentity.count > 0) {
+    const sentence = `UPDATE or DELETE fails on published tables without a replica identity: ${listNames(withoutIdentity)}. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL`;
+    return { reason: 'ReplicaIdentityMissing', sentence };
   }
   return problem === null
     ? null

@@ -19,6 +19,7 @@ import { type LocalState } from '../local-state';
 import { passwordIn } from './declared-watch';
 import { type LocalPostgres } from './local-postgres';
 import { type Worker } from '../workers/worker';
+import { NAMES_MAX } from '../../core/postgres/contents';
 
 const NEW_EVERY_MS = 500;
 const LOOK_EVERY_MS = 10_000;
@@ -127,7 +128,9 @@ export class LogicalWatch implements Worker {
     if (done.length > 0) log.info('Publications and subscriptions were changed', { done });
     const [problem = null] = [...published.problems, ...subscribed.problems];
     const subscriptions = this.#lasting(subscribed.subscriptions);
-    state.set({ logical: { of: wanted, problem, subscriptions } });
+    const tables = published.withoutIdentity;
+    const withoutIdentity = { count: tables.length, names: tables.slice(0, NAMES_MAX) };
+    state.set({ logical: { of: wanted, problem, subscriptions, withoutIdentity } });
     return done.length > 0;
   }
 
