@@ -123,3 +123,30 @@ describe('pgswarm apply with several files', () => {
     expect([seconds('300'), seconds('5m'), seconds('1500ms')]).to.deep.equal([300, 300, 2]);
   });
 });
+
+describe('concurrent apply commands', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgswarm-apply-'));
+  after(() => rmSync(folder, { recursive: true, force: true }));
+
+  it('give each new cluster its own subnet and leave no claim behind', async () => {
+    const swarm = await world(null);
+    const paths = ['a', 'b', 'c'].map((name, index) => {
+      const path = join(folder, `${name}.yaml`);
+      writeFileSync(path, text(name, index).replace(/ {2}network.*\n/, ''));
+      return path;
+    });
+    const codes = await Promise.all(
+      [...paths, paths[0]!].map((path) =>
+        runCli(['apply', path], portsOf(swarm, recordingOutput())),
+      ),
+    );
+    expect(codes).to.deep.equal([0, 0, 0, 0]);
+    const records = (await swarm.store.list()).map(({ value }) => value as SpecRecord);
+    expect(records.map(({ generation }) => generation)).to.deep.equal([1, 1, 1]);
+    expect(records.map(({ spec }) => spec.network.subnet)).to.have.members([
+      '10.0.200.0/24',
+      '10.0.201.0/24',
+      '10.0.202.0/24',
+    ]);
+  });
+});

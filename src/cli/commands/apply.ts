@@ -11,6 +11,7 @@ import { type CliPorts } from '../ports';
 import { requireItsPostgres } from '../image-version';
 import { changeLines, consequenceLines, propose, type Proposal } from '../proposal';
 import { waitUntilReady } from '../wait';
+import { acceptNewCluster } from '../subnet-claim';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
@@ -115,7 +116,10 @@ async function apply(
     await requireItsPostgres(ports, spec.image, spec);
   }
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
-  const acceptance = await acceptSpec(ports.connect().store, offer);
+  const acceptance =
+    outcome === 'created'
+      ? await acceptNewCluster(ports, offer)
+      : await acceptSpec(ports.connect().store, offer);
   show(ports, proposal, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
     /^spec\.(?:postgres|roles|databases)\./u.test(path),
