@@ -297,10 +297,10 @@ export function renderPublisher(
     application_name: slot,
     sslmode: tls === 'required' ? 'require' : 'prefer',
     ...(majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
-    // Fail instead of omitting rows if a policy appears between our check and the initial copy.
-    options: '-c row_security=off',
     target_session_attrs: 'primary',
     connect_timeout: 5,
+    // Fail instead of omitting rows if a policy appears between our check and the initial copy.
+    options: '-c row_security=off',
     // A subscription's worker does not heed `connect_timeout` (libpq's `PQconnectPoll`).
     tcp_user_timeout: 10_000,
     keepalives: 1,
