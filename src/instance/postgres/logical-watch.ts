@@ -112,7 +112,11 @@ export class LogicalWatch implements Worker {
     // pg_restore creates publications last, and fails if they already exist.
     const published =
       wanted.publications.length > 0 && this.#options.isLoading()
-        ? { done: [], problems: ['publications are not reconciled while a dump is being loaded'] }
+        ? {
+            done: [],
+            withoutIdentity: [],
+            problems: ['publications are not reconciled while a dump is being loaded'],
+          }
         : await ensurePublications(machine, wanted.publications);
     const passwords = await this.#passwords(wanted);
     const subscribed = await ensureSubscriptions(
