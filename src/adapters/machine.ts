@@ -35,6 +35,7 @@ async function linkOf(name: string): Promise<MachineExamined['link']> {
     const mtu = Number(await readFile(`/sys/class/net/${name}/mtu`, 'utf8'));
     return mtu > 0 ? { name, mtu } : null;
   } catch {
+    // The MTU is optional diagnostic data; null means unknown.
     return null;
   }
 }
@@ -44,6 +45,7 @@ async function diskOf(folder: string): Promise<MachineExamined['disk']> {
     const { blocks, bavail, bsize } = await statfs(folder);
     return { folder, sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
   } catch {
+    // The folder may be inaccessible to this user; null means unknown.
     return null;
   }
 }

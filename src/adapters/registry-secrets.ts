@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { isLocal, registryOf } from '../core/swarm/image-name';
 import { REGISTRY_FILE, registrySecretName } from '../core/names';
 import { headerOf, storedIn, type Credentials, type DockerConfig } from './registry-credentials';
+import { ifMissing } from './files/missing';
 
 /** For the header X-Registry-Auth, by image; null: there are none for its registry. */
 export type RegistryAuth = (image: string) => string | null;
@@ -58,9 +59,9 @@ function filesIn(folder: string): readonly string[] {
     return readdirSync(folder)
       .filter((name) => name === REGISTRY_FILE || name.startsWith(`${REGISTRY_FILE}.`))
       .map((name) => join(folder, name));
-  } catch {
+  } catch (error) {
     // Without any secret there is no such folder.
-    return [];
+    return ifMissing([])(error);
   }
 }
 
@@ -71,6 +72,7 @@ function read(file: string): DockerConfig | null {
     const isUseful = Object.values(auths ?? {}).some((each) => Object.keys(each).length > 0);
     return auths !== undefined && isUseful ? { auths } : null;
   } catch {
+    // The caller reports the file. The parser's message could quote a password.
     return null;
   }
 }

@@ -1,6 +1,7 @@
 /** The time that a command spends waiting. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
+import { ignoreAbort } from '../adapters/abort';
 
 export interface CliClock {
   monotonicMs(): number;
@@ -15,7 +16,8 @@ export const createClock = (signal: AbortSignal): CliClock => ({
     try {
       await setTimeout(ms, undefined, { signal });
       return true;
-    } catch {
+    } catch (error) {
+      ignoreAbort(error);
       return false;
     }
   },

@@ -42,8 +42,9 @@ export async function acceptNewCluster(ports: CliPorts, offer: SpecOffer): Promi
     try {
       // Read after claiming: the previous holder has stored its spec by now.
       const free = subnetFor(cluster, [...(await otherClusters(store)), ...rivals], around);
-      if (free === subnet)
+      if (free === subnet) {
         return await acceptSpec(store, { ...offer, spec: withDefaults(document, subnet) });
+      }
       subnet = free;
     } finally {
       if (isOurs) {

@@ -5,6 +5,7 @@ import { ROUTE_PATH, type EndpointAnswer } from '../adapters/control/peer-server
 import { type SignedExchange } from '../adapters/control/signed-exchange';
 import { type RouteReport } from '../core/endpoint/route';
 import { messageOf, OperatingError } from '../core/errors';
+import { ignoreAbort } from '../adapters/abort';
 
 export interface FollowerOptions {
   readonly server: string;
@@ -118,7 +119,7 @@ export class Follower {
     this.#digest = null;
     this.#options.onReport(null, because);
     const { signal } = this.#ended;
-    await sleep(this.#retryMs, undefined, { signal }).catch(() => undefined);
+    await sleep(this.#retryMs, undefined, { signal }).catch(ignoreAbort);
     this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
   }
 }

@@ -95,6 +95,7 @@ export class FileJournal implements Journal {
     if (this.#waiting >= WAITING_MAX) throw new Error('its disk does not answer');
     this.#waiting += 1;
     const done = this.#last.then(work).finally(() => (this.#waiting -= 1));
+    // The caller receives the error through `done`; the queue continues.
     this.#last = done.catch(() => undefined);
     return done;
   }
@@ -179,8 +180,9 @@ async function readEntries(file: string): Promise<readonly HistoryEntry[]> {
   return text.split('\n').flatMap((line) => {
     try {
       return line === '' ? [] : [withoutVersion(JSON.parse(line) as HistoryEntry, file)];
-    } catch {
-      return [];
+    } catch (error) {
+      if (error instanceof SyntaxError || error instanceof OperatingError) return [];
+      throw error;
     }
   });
 }

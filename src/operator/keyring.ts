@@ -166,6 +166,7 @@ export class Keyring {
       const record = await this.#ports.store.read<ClusterState>(stateRecordName(cluster));
       return record?.value.uid ?? null;
     } catch {
+      // Authentication continues with the cached uid. Leader election reports store outages.
       return undefined;
     }
   }

@@ -21,6 +21,7 @@ import {
 } from '../core/failover/leadership';
 import { LEADER_RECORD } from '../core/names';
 import { type Clock, type Store, type StoredRecord } from '../core/ports';
+import { ignoreAbort } from '../adapters/abort';
 
 export interface LeadershipPorts {
   readonly store: Store;
@@ -121,7 +122,7 @@ export class Leadership {
       const startedMs = this.#nowMs();
       await this.#turn();
       const waitMs = Math.max(LOST_RACE_PAUSE_MS, startedMs + this.#beatMs() - this.#nowMs());
-      await pause(waitMs, undefined, { signal }).catch(() => undefined);
+      await pause(waitMs, undefined, { signal }).catch(ignoreAbort);
     }
   }
 

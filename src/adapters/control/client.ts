@@ -211,6 +211,7 @@ async function soon(
   const late = new Promise<'late'>((resolve) => {
     timer = setTimeout(() => afterReading(() => resolve('late')), milliseconds);
   });
+  // After a failure the caller tries all operators, and reports an error if none responds.
   return await Promise.race([asked.catch(() => null), late]).finally(() => clearTimeout(timer));
 }
 

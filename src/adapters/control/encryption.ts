@@ -46,6 +46,7 @@ export function alsoEncrypted(server: Server, keysOf: (name: string) => Keys | n
   server.on('connection', (socket) => {
     const end = (): void => void socket.destroy();
     socket.setTimeout(FIRST_BYTE_MS, end);
+    // A connection that fails before its first byte carries no request to report on.
     socket.once('error', end);
     socket.once('readable', () => {
       socket.setTimeout(0).off('timeout', end).off('error', end);

@@ -55,6 +55,7 @@ export class OperatorDirectory {
 /** The system's resolver, which occupies a thread while it waits, is for /etc/hosts only. */
 async function resolveName(host: string): Promise<readonly string[]> {
   return askNameServer(host, RESOLVE_TIMEOUT_MS).catch(async () => {
+    // The name does not resolve while no operator runs. The client reports an empty list.
     const found = await lookup(host, { all: true, family: 4 }).catch(() => []);
     return found.map(({ address }) => address);
   });

@@ -109,6 +109,7 @@ function endGroup(pid: number | undefined): void {
 /** When memory runs out, a repository that is too large ends git, and not the operator. */
 function bearTheBlame(pid: number | undefined): void {
   if (pid === undefined) return;
+  // Best effort: git may have exited already, and only Linux has this file.
   void writeFile(`/proc/${pid}/oom_score_adj`, '1000').catch(() => undefined);
 }
 

@@ -26,6 +26,7 @@ export function sharing(ask: Ask, nowMs: () => number = () => performance.now())
       begun.freshUntilMs =
         nowMs() + Math.min(Math.max(LOOK_EVERY_MS, REST * tookMs), LOOK_EVERY_MAX_MS);
     };
+    // Callers receive any error through `answer`.
     answer.then(end, end);
     looks.set(key, begun);
     return begun;

@@ -6,6 +6,7 @@ import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { overviewChange, type Overview } from '../../core/overview';
 import { type Ask } from './shared-ask';
+import { ignoreAbort } from '../abort';
 
 export interface StreamOptions {
   readonly ask: Ask;
@@ -36,6 +37,6 @@ export async function streamOverview(
       );
       sent = known;
     }
-    await pause(everyMs, undefined, { signal }).catch(() => undefined);
+    await pause(everyMs, undefined, { signal }).catch(ignoreAbort);
   }
 }

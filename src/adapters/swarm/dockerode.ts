@@ -40,6 +40,7 @@ function fileOf([parent, name]: (typeof UNUSED)[number]): string | null {
     const dockerode = createRequire(require.resolve('dockerode'));
     return createRequire(dockerode.resolve(parent)).resolve(name);
   } catch {
+    // Skipping this module is only an optimization.
     return null;
   }
 }

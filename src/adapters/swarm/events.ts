@@ -5,6 +5,7 @@
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Docker } from './docker';
+import { ignoreAbort } from '../abort';
 
 export interface Changed {
   /** `service`, `node`, `network`, `secret`, `config`; `connection` when any of them may have. */
@@ -39,7 +40,7 @@ async function follow(
     } catch {
       // Docker is restarting, or Swarm has no leader; calls that matter say so themselves.
     }
-    await pause(RECONNECT_AFTER_MS, undefined, { signal }).catch(() => undefined);
+    await pause(RECONNECT_AFTER_MS, undefined, { signal }).catch(ignoreAbort);
   }
 }
 

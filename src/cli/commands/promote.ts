@@ -170,7 +170,11 @@ async function untilAnswered(ports: CliPorts, cluster: string, reached: Known): 
       return isAnswered(known);
     },
   };
-  return await waitFor(ports, goal).catch(() => last);
+  return await waitFor(ports, goal).catch((error: unknown) => {
+    // The promotion has succeeded, and the result reports that commits are still waiting.
+    if (error instanceof OperatingError) return last;
+    throw error;
+  });
 }
 
 const ANSWERED_SECONDS = 10;

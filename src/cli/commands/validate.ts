@@ -9,6 +9,7 @@ import { checkFile, showFindings, type Checked } from '../documents';
 import { DONE, FAILED, type ExitCode } from '../exit';
 import { serialised, type Format } from '../text/output';
 import { type CliPorts } from '../ports';
+import { messageOf, OperatingError } from '../../core/errors';
 
 export interface ValidateOptions {
   readonly file: readonly string[];
@@ -36,7 +37,12 @@ async function neighbours(ports: CliPorts): Promise<Neighbours> {
     const asked = [otherClusters(access.store), access.observe(NO_CLUSTER)] as const;
     const [others, around] = await Promise.all(asked);
     return { others, around };
-  } catch {
+  } catch (error) {
+    if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {
+      ports.output.note(
+        `Could not check for conflicts with existing clusters: ${messageOf(error)}`,
+      );
+    }
     return { others: [], around: NOTHING_AROUND };
   }
 }

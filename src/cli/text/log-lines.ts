@@ -47,6 +47,7 @@ function parse(line: string): Readonly<Record<string, unknown>> | null {
     const value = JSON.parse(line) as Readonly<Record<string, unknown>>;
     return typeof value['message'] === 'string' ? value : null;
   } catch {
+    // A line that is not JSON is printed as plain text.
     return null;
   }
 }

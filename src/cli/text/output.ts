@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline/promises';
 import { styleText } from 'node:util';
 import Table from 'cli-table3';
 import { dump } from 'js-yaml';
+import { ignoreAbort } from '../../adapters/abort';
 
 export type Tone = 'good' | 'warn' | 'bad' | 'dim' | 'strong';
 
@@ -41,8 +42,12 @@ export function standardOutput(environment = process.env): Output {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdout.isTTY;
   if (isTerminal) fitTo(stdout.columns);
-  // Whoever reads has read enough, as in `pgswarm why orders | head`.
-  stdout.on('error', () => process.exit(0));
+  stdout.on('error', (error: NodeJS.ErrnoException) => {
+    // The reader has closed the pipe, as in `pgswarm why orders | head`.
+    if (error.code === 'EPIPE') process.exit(0);
+    stderr.write(`pgswarm: could not write to standard output: ${error.message}\n`);
+    process.exit(1);
+  });
   const isColoured = isTerminal && (environment['NO_COLOR'] ?? '') === '';
   return {
     isTerminal,
@@ -72,7 +77,8 @@ async function askTerminal(question: string): Promise<string> {
   for (const event of ['SIGINT', 'close']) prompt.once(event, () => left.abort());
   try {
     return await prompt.question(question, { signal: left.signal });
-  } catch {
+  } catch (error) {
+    ignoreAbort(error);
     return '';
   } finally {
     prompt.close();

@@ -124,7 +124,9 @@ export class ClusterController implements ClusterLoop {
     });
     const onSeen = (seen: Observation['swarm'] & object): void =>
       this.#memory.note({ kind: 'swarm', seen });
-    this.#swarm = new SwarmView({ cluster, swarm, clock, onSeen, onLate: lookAgain });
+    const onFailure = (message: string): void =>
+      void this.#ports.log.warn('could not read the state of Swarm', { cluster, message });
+    this.#swarm = new SwarmView({ cluster, swarm, clock, onSeen, onFailure, onLate: lookAgain });
     this.#suspicion = new Suspicion({
       clock,
       heardAtMs: (server) => this.#memory.now.reports.newest[server]?.seenAtMs ?? null,

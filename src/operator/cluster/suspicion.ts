@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Clock } from '../../core/ports';
+import { ignoreAbort } from '../../adapters/abort';
 
 const LASTS_MS = 6_000;
 /** In many small steps first: nobody can write until the answer has changed. */
@@ -53,7 +54,7 @@ export class Suspicion {
       // Without an answer nothing is known.
       const isEnded = await hasEnded(server).catch(() => false);
       if (isEnded && isOpen()) onEnded();
-      await sleep(isEnded ? KNOWN_MS : pollMs, undefined, { signal }).catch(() => undefined);
+      await sleep(isEnded ? KNOWN_MS : pollMs, undefined, { signal }).catch(ignoreAbort);
     }
   }
 }

@@ -15,12 +15,16 @@ export interface SwarmViewPorts {
   readonly onSeen: (seen: SwarmSeen) => void;
   /** An answer has come for which nobody waited any more. */
   readonly onLate: () => void;
+  /** Called when a request fails, unless the previous one failed in the same way. */
+  readonly onFailure: (message: string) => void;
 }
 
 export class SwarmView {
   readonly #ports: SwarmViewPorts;
   #seenAtMs = -Infinity;
   #isStale = true;
+  /** Why the last completed request failed; null if it succeeded. */
+  #failure: string | null = null;
   #looking: Promise<void> | null = null;
 
   constructor(ports: SwarmViewPorts) {
@@ -46,8 +50,9 @@ export class SwarmView {
     const late = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), patienceMs));
     try {
       const outcome = await Promise.race([looking, late]);
-      if (outcome === 'late') looking.then(this.#ports.onLate).catch(() => undefined);
-      return null;
+      // A request that fails after the wait has ended is reported by the next call.
+      if (outcome === 'late') looking.then(this.#ports.onLate, () => undefined);
+      return this.#failure;
     } catch (error) {
       return messageOf(error);
     }
@@ -59,10 +64,14 @@ export class SwarmView {
     this.#isStale = false;
     try {
       const seen = await swarm.observe(cluster, sinceMs);
+      this.#failure = null;
       this.#seenAtMs = seen.seenAtMs;
       this.#ports.onSeen(seen);
     } catch (error) {
       this.#isStale = true;
+      const message = messageOf(error);
+      if (message !== this.#failure) this.#ports.onFailure(message);
+      this.#failure = message;
       throw error;
     }
   }

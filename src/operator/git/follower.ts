@@ -10,6 +10,7 @@ import { shortId } from '../../core/git/source';
 import { type SourceTrouble } from '../../core/status';
 import { type Adopted } from './adopt';
 import { type Fate, type Round } from './round';
+import { ignoreAbort } from '../../adapters/abort';
 
 export interface FollowerPorts {
   readonly log: Log;
@@ -138,5 +139,5 @@ export class GitFollower {
 
 /** Until the signal at most. */
 async function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  if (ms > 0) await pause(ms, undefined, { signal }).catch(() => undefined);
+  if (ms > 0) await pause(ms, undefined, { signal }).catch(ignoreAbort);
 }
