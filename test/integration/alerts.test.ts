@@ -157,12 +157,14 @@ const rows: readonly Row[] = [
   {
     alert: 'PgswarmDataLost',
     name: 'when the loss is unknown',
+    labels: { cluster: 'orders', loss: 'unknown' },
     says: 'orders: loss unknown after a failover',
     world: { ...lost(5), ...cluster('last_loss_timestamp_seconds', '0x40', ', loss="unknown"') },
   },
   {
     alert: 'PgswarmDataLost',
     name: 'after a later change that lost nothing',
+    labels: { cluster: 'orders', loss: 'measured' },
     says: 'orders: a recent failover lost data',
     world: { ...lost(0), ...cluster('last_loss_timestamp_seconds', '0x40', ', loss="measured"') },
   },
