@@ -3,6 +3,7 @@
 # against the one that the product image ships, whatever this machine has.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+bash test/object-stores.sh
 # Real servers mostly wait, so that four files share two processors well. The longest are begun first:
 # two that wait most, then the others by their size.
 waiting=$(ls test/integration/{restore-quiet,contents}.test.ts)

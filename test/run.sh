@@ -30,11 +30,7 @@ if ! command -v prometheus > /dev/null && [ ! -x $prometheus/usr/bin/promtool ] 
   ) 2> /dev/null || true
 fi
 
-# An S3 store, for copies off site.
-store=.build/minio
-if ! command -v minio > /dev/null && [ ! -x $store/bin/minio ] && command -v micromamba > /dev/null; then
-  micromamba create -y -q -p $store -c conda-forge minio-server > /dev/null || true
-fi
+bash test/object-stores.sh
 
 status=0
 # Nothing that an earlier run has found is taken for true.

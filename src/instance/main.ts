@@ -7,6 +7,7 @@ import { PeerClient } from '../adapters/control/peer-client';
 import { createPeerServer } from '../adapters/control/peer-server';
 import { deriveEndpointKey } from '../adapters/keys';
 import { createLog, type Log } from '../adapters/log';
+import { preloadS3Client } from '../adapters/remote/s3-loader';
 import { openRemote } from '../adapters/remote/remote';
 import { baseBackupsOf } from '../core/archive/backups';
 import { walEndOf } from '../core/archive/behind';
@@ -56,6 +57,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const { cluster, server } = environment;
   const log = createLog({ component: 'instance', cluster, server });
   const supervisor = new Supervisor(log);
+  await preloadS3Client(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
   const machine = await prepareMachine(environment, keys, await certificate.prepare());

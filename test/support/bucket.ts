@@ -1,11 +1,11 @@
-/** An S3 store on this machine, with one bucket: MinIO, which checks signatures as Amazon does. */
+/** A local S3 server with one bucket: MinIO by default, or SeaweedFS. Both verify signatures. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
-import { AwsClient } from 'aws4fetch';
-import { S3Store } from '../../src/adapters/remote/s3-store';
+import { loadS3Client } from '../../src/adapters/remote/s3-loader';
+import { S3_TIMING, S3Store } from '../../src/adapters/remote/s3-store';
 import { parseRemoteSecret } from '../../src/core/remote/secret';
 import { eventually } from './eventually';
 import { freePort } from './free-port';
@@ -21,28 +21,66 @@ export interface Bucket {
   readonly close: () => Promise<void>;
 }
 
-const UNPACKED = resolve(__dirname, '../../.build/minio/bin');
+export type StoreServer = 'minio' | 'seaweedfs';
 
-/** One that is installed, or that test/run.sh has unpacked; null: neither. */
-const findStore = (): string | null =>
-  [UNPACKED, ...(process.env['PATH'] ?? '').split(delimiter)]
-    .map((folder) => join(folder, 'minio'))
+interface Launch {
+  readonly address: string;
+  readonly port: number;
+  readonly directory: string;
+}
+
+/** Prefers the program that test/object-stores.sh installed. */
+const findStore = (server: StoreServer): string | null =>
+  [
+    resolve(__dirname, '../../.build', server, 'bin'),
+    ...(process.env['PATH'] ?? '').split(delimiter),
+  ]
+    .map((folder) => join(folder, server === 'minio' ? 'minio' : 'weed'))
     .find((program) => existsSync(program)) ?? null;
 
-export const hasStore = (): boolean => findStore() !== null;
+export const hasStore = (server: StoreServer = 'minio'): boolean => findStore(server) !== null;
 
-/** For `before`: the tests are left out where there is no such store. */
-export function needsBucket(context: { readonly skip: () => void }): void {
-  if (hasStore()) return;
-  console.log('    skipped: needs the program minio');
+/** For `before`: skips the tests if the server is not installed. */
+export function needsBucket(
+  context: { readonly skip: () => void },
+  server: StoreServer = 'minio',
+): void {
+  if (hasStore(server)) return;
+  console.log(`    skipped: needs ${server} (see test/object-stores.sh)`);
   context.skip();
 }
 
-export async function openBucket({ address = '127.0.0.1' } = {}): Promise<Bucket> {
+async function argumentsOf(
+  server: StoreServer,
+  { address, port, directory }: Launch,
+): Promise<string[]> {
+  if (server === 'minio') {
+    return ['server', '--quiet', '--address', `${address}:${port}`, directory];
+  }
+  const credentials = [{ accessKey: ID, secretKey: SECRET }];
+  const identities = [{ name: ID, credentials, actions: ['Admin', 'Read', 'List', 'Write'] }];
+  writeFileSync(join(directory, 's3.json'), JSON.stringify({ identities }));
+  const ports = [`-s3.port=${port}`, `-s3.port.grpc=${await freePort()}`, '-s3.port.iceberg=0'];
+  for (const part of ['master', 'volume', 'filer']) {
+    ports.push(`-${part}.port=${await freePort()}`, `-${part}.port.grpc=${await freePort()}`);
+  }
+  return [
+    ...['-logtostderr', 'server', `-dir=${directory}`, '-s3', '-s3.config=s3.json', ...ports],
+    ...['-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false', '-master.peers=none'],
+    ...['-filer.localSocket=filer.sock', '-s3.localSocket=s3.sock'],
+    ...['-master.volumeSizeLimitMB=64', '-volume.max=32', '-volume.minFreeSpace=0'],
+  ];
+}
+
+/** `address` applies to MinIO. SeaweedFS has unauthenticated ports and listens only on loopback. */
+export async function openBucket({
+  address = '127.0.0.1',
+  server = 'minio',
+}: { address?: string; server?: StoreServer } = {}): Promise<Bucket> {
   const directory = mkdtempSync(join(tmpdir(), 'pgswarm-bucket-'));
   const port = await freePort();
-  const options = ['server', '--quiet', '--address', `${address}:${port}`, directory];
-  const store = spawn(findStore() ?? 'minio', options, {
+  const options = await argumentsOf(server, { address, port, directory });
+  const store = spawn(findStore(server) ?? server, options, {
     cwd: directory,
     stdio: 'ignore',
     env: {
@@ -57,16 +95,15 @@ export async function openBucket({ address = '127.0.0.1' } = {}): Promise<Bucket
     rmSync(directory, { recursive: true, force: true });
   };
   const endpoint = `http://127.0.0.1:${port}`;
-  const client = new AwsClient({ accessKeyId: ID, secretAccessKey: SECRET, service: 's3' });
-  await eventually(async () => {
-    const { ok, status } = await client.fetch(`${endpoint}/${BUCKET}`, { method: 'PUT' });
-    if (!ok) throw new Error(`the store does not make a bucket: ${status}`);
-  }).catch(async (error: unknown) => {
-    await close();
-    throw error;
-  });
   const place = { bucket: BUCKET, endpoint, region: 'us-east-1' };
   const keys = parseRemoteSecret(`${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}\n`);
+  const client = loadS3Client().createClient(place, keys, S3_TIMING);
+  await eventually(async () => await client.createBucket({ Bucket: BUCKET })).catch(
+    async (error: unknown) => {
+      await close();
+      throw error;
+    },
+  );
   const all = new S3Store(place, keys);
   return { port, names: async () => await all.list('', new AbortController().signal), close };
 }

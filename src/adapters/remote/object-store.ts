@@ -1,10 +1,19 @@
-/** What a place off site has to be able to do. */
+/** Off-site storage. Every method throws an OperatingError on failure, or the signal's reason. */
 export interface ObjectStore {
-  /** Every name that begins so. */
+  /** All names with this prefix, in any order. A listing is complete or it fails. */
   list(prefix: string, signal: AbortSignal): Promise<readonly string[]>;
+  /** Like `list`, in pages of bounded size. A page may be empty even if more pages follow. */
+  listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly string[]>;
+  /** Fails with `RemoteGone` only if the store is available and the object does not exist. */
   get(name: string, signal: AbortSignal): Promise<Buffer>;
-  /** What has that name already stays as it is. */
+  /** Returns when the object is durable. An existing object is left unchanged. */
   put(name: string, content: Buffer, signal: AbortSignal): Promise<void>;
-  /** Of one that is not there nothing is said. */
+  /** Succeeds if the object does not exist. Fails with `RemoteDenied` if it is protected. */
   remove(name: string, signal: AbortSignal): Promise<void>;
+}
+
+export async function collectPages(pages: AsyncIterable<readonly string[]>): Promise<string[]> {
+  const all: (readonly string[])[] = [];
+  for await (const page of pages) all.push(page);
+  return all.flat();
 }

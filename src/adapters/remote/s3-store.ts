@@ -1,206 +1,178 @@
-/** A copy off site in a bucket of an S3-compatible store, addressed by path. */
-import { AwsClient } from 'aws4fetch';
-import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+/** An object store in a bucket of an S3-compatible service. */
+import { createHash } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
+import { OperatingError } from '../../core/errors';
 import { type RemoteKeys } from '../../core/remote/secret';
-import { type S3Place } from '../../core/remote/spec';
-import { type ObjectStore } from './object-store';
+import { s3Endpoint, type S3Place } from '../../core/remote/spec';
+import { collectPages, type ObjectStore } from './object-store';
+import {
+  InvalidResponseError,
+  isRetryable,
+  requestFailure,
+  StalledError,
+  StatusError,
+} from './s3-errors';
+import { loadS3Client } from './s3-loader';
+import type { Timeouts } from './s3-transport';
 
-/** A part has 4 MB: whoever takes longer for one will not keep up with WAL either. */
-const ANSWER_MAX_MS = 120_000;
-const NAMES_AT_ONCE = 1000;
-
-interface Refusal {
-  readonly kind: ErrorKind;
-  readonly reason: string;
-  readonly advice: string;
+export interface S3Timing extends Timeouts {
+  /** The longest delay before the first retry. It doubles with each further retry. */
+  readonly backoffMs: number;
 }
 
-const DENIED: Refusal = {
-  kind: 'refused',
-  reason: 'RemoteDenied',
-  advice: 'Correct the keys in the secret of `archive.remote`, or what the bucket allows them',
+export const S3_TIMING: S3Timing = {
+  connectMs: 10_000,
+  idleMs: 30_000,
+  listIdleMs: 150_000,
+  backoffMs: 250,
 };
-const BUSY: Refusal = {
-  kind: 'transient',
-  reason: 'RemoteBusy',
-  advice: 'It is tried again, ever more rarely',
-};
-const FULL: Refusal = { kind: 'transient', reason: 'RemoteFull', advice: 'Make room there' };
+const MAX_ATTEMPTS = 5;
+/** Stalled attempts are slow, so fewer are allowed before the failure is reported. */
+const MAX_STALLS = 2;
+const PAGE_SIZE = 1000;
 
-/** By the code of the answer (Amazon S3 API reference, "Error responses"), as other stores use them, too. */
-const REFUSALS: Readonly<Record<string, Refusal>> = {
-  NoSuchBucket: {
-    kind: 'refused',
-    reason: 'RemoteMissing',
-    advice: 'Make the bucket, or correct its name',
-  },
-  NoSuchKey: {
-    kind: 'refused',
-    reason: 'RemoteGone',
-    advice:
-      'It was there before: a lifecycle rule of the bucket, or somebody, has deleted it. Only pgswarm may delete there',
-  },
-  RequestTimeTooSkewed: {
-    kind: 'refused',
-    reason: 'ClockWrong',
-    advice: 'Set the clock of this node',
-  },
-  QuotaExceeded: FULL,
-  QuotaExceededException: FULL,
-  XMinioStorageFull: FULL,
-  InsufficientStorage: FULL,
-};
+interface Cursor {
+  readonly ContinuationToken?: string;
+  readonly StartAfter?: string;
+}
+
+interface Page {
+  readonly names: readonly string[];
+  readonly next: Cursor | null;
+}
 
 export class S3Store implements ObjectStore {
-  readonly #client: AwsClient;
+  readonly #client: S3;
   readonly #place: S3Place;
-  readonly #bucket: string;
-  /** Whether what is there can be protected by the store itself. */
-  #knowsConditions = true;
+  readonly #prefix: string;
+  readonly #backoffMs: number;
+  #supportsConditionalWrites = true;
 
-  constructor(place: S3Place, { accessKeyId, secretAccessKey, sessionToken }: RemoteKeys) {
-    if (accessKeyId === null || secretAccessKey === null) {
+  constructor(place: S3Place, keys: RemoteKeys, timing = S3_TIMING) {
+    if (keys.accessKeyId === null || keys.secretAccessKey === null) {
       const message =
-        'the secret of `archive.remote` has no `access-key-id` or no `secret-access-key`, which an S3 store wants: make another secret, and name that';
+        'could not open the S3 store: the secret lacks `access-key-id` or `secret-access-key`. Create a new secret with both and update `archive.remote.secret`';
       throw new OperatingError('refused', 'RemoteSecretUnusable', message);
     }
-    const { region, bucket, endpoint = `https://s3.${region}.amazonaws.com` } = place;
+    const prefix = (place.prefix ?? '').replace(/^\/+|\/+$/g, '');
+    this.#prefix = prefix === '' ? '' : `${prefix}/`;
     this.#place = place;
-    this.#bucket = `${endpoint.replace(/\/+$/, '')}/${encodeURIComponent(bucket)}`;
-    this.#client = new AwsClient({
-      ...{ accessKeyId, secretAccessKey, region, service: 's3', retries: 0 },
-      ...(sessionToken === null ? {} : { sessionToken }),
-    });
+    this.#backoffMs = timing.backoffMs;
+    this.#client = loadS3Client().createClient(place, keys, timing);
   }
 
   async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
-    const start = this.#full('').length;
-    const names: string[] = [];
-    for (let last: string | null = ''; last !== null;) {
-      const query = new URLSearchParams({
-        'list-type': '2',
-        'max-keys': String(NAMES_AT_ONCE),
-        prefix: this.#full(prefix),
-        ...(last === '' ? {} : { 'start-after': last }),
+    return await collectPages(this.listPages(prefix, signal));
+  }
+
+  async *listPages(prefix: string, signal: AbortSignal): AsyncGenerator<readonly string[]> {
+    const query = { Bucket: this.#place.bucket, Prefix: this.#prefix + prefix, MaxKeys: PAGE_SIZE };
+    const visited = new Set<string>();
+    let cursor: Cursor | null = {};
+    while (cursor !== null) {
+      const { names, next }: Page = await this.#request(`list "${prefix}"`, signal, async () => {
+        const page = await this.#client.listObjectsV2(
+          { ...query, ...cursor },
+          { abortSignal: signal },
+        );
+        const keys = (page.Contents ?? []).map(({ Key = '' }) => Key);
+        if (!keys.every((key) => key.startsWith(query.Prefix))) {
+          throw new InvalidResponseError('the listing contains keys outside the requested prefix');
+        }
+        return {
+          names: keys.map((key) => detach(key.slice(this.#prefix.length))),
+          next: nextCursor(page, visited),
+        };
       });
-      const answer = await this.#ask('GET', `?${query.toString()}`, { signal });
-      const text = (await this.#read(answer)).toString();
-      const keys = valuesIn(text, 'Key');
-      names.push(...keys.map((key) => key.slice(start)));
-      const isOver = valuesIn(text, 'IsTruncated')[0] !== 'true';
-      last = isOver ? null : (keys.at(-1) ?? null);
+      yield names;
+      cursor = next;
     }
-    return names;
   }
 
   async get(name: string, signal: AbortSignal): Promise<Buffer> {
-    return await this.#read(await this.#ask('GET', this.#path(name), { signal }));
+    return await this.#request(`download "${name}"`, signal, async () => {
+      const { Body } = await this.#client.getObject(this.#object(name), { abortSignal: signal });
+      if (Body === undefined) throw new InvalidResponseError('the response has no body');
+      const bytes = await Body.transformToByteArray();
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    });
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<void> {
-    const headers: Record<string, string> = this.#knowsConditions ? { 'If-None-Match': '*' } : {};
-    const answer = await this.#ask(
-      'PUT',
-      this.#path(name),
-      { signal, content, headers },
-      [412, 501],
-    );
-    await this.#read(answer);
-    if (answer.status !== 501) return;
-    // An older store: then only the names that were listed before keep what is there.
-    this.#knowsConditions = false;
-    await this.put(name, content, signal);
+    // Amazon S3 requires a checksum in buckets with Object Lock retention.
+    const ContentMD5 = createHash('md5').update(content).digest('base64');
+    const input = { ...this.#object(name), Body: content, ContentMD5 };
+    const upload = async (condition: { readonly IfNoneMatch?: string }): Promise<void> => {
+      const { ETag } = await this.#client.putObject(
+        { ...input, ...condition },
+        { abortSignal: signal },
+      );
+      if (ETag === undefined) throw new InvalidResponseError('the response has no ETag');
+    };
+    await this.#request(`upload "${name}"`, signal, async () => {
+      if (this.#supportsConditionalWrites) {
+        try {
+          await upload({ IfNoneMatch: '*' });
+          return;
+        } catch (error) {
+          // The object exists, possibly from an attempt whose response was lost.
+          if (hasStatus(error, 412)) return;
+          if (!hasStatus(error, 501)) throw error;
+        }
+      }
+      await upload({});
+      this.#supportsConditionalWrites = false;
+    });
   }
 
   async remove(name: string, signal: AbortSignal): Promise<void> {
-    await this.#read(await this.#ask('DELETE', this.#path(name), { signal }, [404]));
+    await this.#request(`delete "${name}"`, signal, async () => {
+      try {
+        await this.#client.deleteObject(this.#object(name), { abortSignal: signal });
+      } catch (error) {
+        if (!(error instanceof StatusError && error.code === 'NoSuchKey')) throw error;
+      }
+    });
   }
 
-  #full(name: string): string {
-    const prefix = (this.#place.prefix ?? '').replace(/^\/+|\/+$/g, '');
-    return prefix === '' ? name : `${prefix}/${name}`;
+  #object(name: string): { readonly Bucket: string; readonly Key: string } {
+    return { Bucket: this.#place.bucket, Key: this.#prefix + name };
   }
 
-  #path(name: string): string {
-    return `/${this.#full(name).split('/').map(encodeURIComponent).join('/')}`;
-  }
-
-  /** `accepted`: what is no failure beside success. */
-  async #ask(
-    method: string,
-    path: string,
-    {
-      signal,
-      content,
-      headers = {},
-    }: {
-      readonly signal: AbortSignal;
-      readonly content?: Buffer;
-      readonly headers?: Readonly<Record<string, string>>;
-    },
-    accepted: readonly number[] = [],
-  ): Promise<Response> {
-    const answer = await this.#client
-      .fetch(`${this.#bucket}${path}`, {
-        method,
-        headers: { ...headers },
-        ...(content === undefined ? {} : { body: content }),
-        signal: AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MAX_MS)]),
-      })
-      .catch((error: unknown) => {
+  /** Retries transient failures with exponential backoff and jitter. */
+  async #request<T>(action: string, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
+    for (let attempt = 1, stalls = 0; ; attempt += 1) {
+      try {
+        return await send();
+      } catch (error) {
         signal.throwIfAborted();
-        throw this.#unreachable(error);
-      });
-    if (answer.ok || accepted.includes(answer.status)) return answer;
-    throw this.#refused(method, answer.status, await answer.text().catch(() => ''));
-  }
-
-  async #read(answer: Response): Promise<Buffer> {
-    try {
-      return Buffer.from(await answer.arrayBuffer());
-    } catch (error) {
-      throw this.#unreachable(error);
+        if (error instanceof StalledError) stalls += 1;
+        if (!isRetryable(error) || attempt === MAX_ATTEMPTS || stalls === MAX_STALLS) {
+          const bucket = `bucket ${this.#place.bucket} at ${s3Endpoint(this.#place)}`;
+          throw requestFailure(`${action} (${bucket})`, error);
+        }
+      }
+      const delayMs = this.#backoffMs * 2 ** (attempt - 1) * (0.5 + Math.random() / 2);
+      await pause(delayMs, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   }
-
-  #unreachable(error: unknown): OperatingError {
-    const cause = (error as { readonly cause?: unknown }).cause;
-    const because = cause === undefined ? messageOf(error) : messageOf(cause);
-    const message = `${this.#bucket} does not answer: ${because}. Look at the endpoint’s address, and at the way there from this node`;
-    return new OperatingError('transient', 'RemoteUnreachable', message, error);
-  }
-
-  #refused(method: string, status: number, text: string): OperatingError {
-    const [code = ''] = valuesIn(text, 'Code');
-    const [words = ''] = valuesIn(text, 'Message');
-    const { kind, reason, advice } = REFUSALS[code] ?? refusalBy(status);
-    const said = [code, words].filter((each) => each !== '').join(', ');
-    const message = `${this.#bucket} refuses ${method} with ${status}${said === '' ? '' : ` (${said})`}. ${advice}`;
-    return new OperatingError(kind, reason, message);
-  }
 }
 
-function refusalBy(status: number): Refusal {
-  if (status === 507) return FULL;
-  if (status === 429 || status >= 500) return BUSY;
-  return DENIED;
-}
+const hasStatus = (error: unknown, status: number): boolean =>
+  error instanceof StatusError && error.status === status;
 
-const ENTITIES: Readonly<Record<string, string>> = {
-  '&lt;': '<',
-  '&gt;': '>',
-  '&quot;': '"',
-  '&apos;': "'",
-  '&amp;': '&',
-};
+/** Copies a substring, which would otherwise keep the whole XML page in memory. */
+const detach = (text: string): string => Buffer.from(text).toString();
 
-/** Texts of the elements of that name, which have no others in them. */
-function valuesIn(xml: string, name: string): readonly string[] {
-  return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text = '']) =>
-    text
-      .replace(/&#(x?)([0-9a-f]+);/gi, (_, hex: string, digits: string) =>
-        String.fromCodePoint(parseInt(digits, hex === '' ? 10 : 16)),
-      )
-      .replace(/&(lt|gt|quot|apos|amp);/g, (entity) => ENTITIES[entity] ?? entity),
-  );
+/** Only `IsTruncated: false` ends a listing. Without a token, it continues after the last key. */
+function nextCursor(page: ListObjectsV2Output, visited: Set<string>): Cursor | null {
+  if (page.IsTruncated === false) return null;
+  const token = page.NextContinuationToken ?? '';
+  const position = token === '' ? page.Contents?.at(-1)?.Key : token;
+  if (position === undefined || visited.has(position)) {
+    throw new InvalidResponseError('the listing is incomplete and cannot be continued');
+  }
+  visited.add(detach(position));
+  return token === '' ? { StartAfter: position } : { ContinuationToken: token };
 }

@@ -10,6 +10,10 @@ export interface RemoteKeys {
   readonly accessKeyId: string | null;
   readonly secretAccessKey: string | null;
   readonly sessionToken: string | null;
+  /** PEM certificates that are trusted instead of the public CAs. */
+  readonly caCertificates?: string;
+  /** URL of an HTTP proxy. It may contain a password. */
+  readonly proxy?: string;
 }
 
 const KEY_BYTES = 32;
@@ -37,7 +41,29 @@ export function parseRemoteSecret(text: string): RemoteKeys {
     accessKeyId: valuesOf('access-key-id')[0] ?? null,
     secretAccessKey: valuesOf('secret-access-key')[0] ?? null,
     sessionToken: valuesOf('session-token')[0] ?? null,
+    ...certificatesIn(text),
+    ...proxyOf(valuesOf('proxy')[0]),
   };
+}
+
+function certificatesIn(text: string): Pick<RemoteKeys, 'caCertificates'> {
+  const lines = text
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .filter((line) => !/^[#;]/.test(line))
+    .join('\n');
+  const blocks =
+    lines.match(/-----BEGIN CERTIFICATE-----\n[\w+/=\n]+-----END CERTIFICATE-----/g) ?? [];
+  if (blocks.length !== lines.split('-----BEGIN CERTIFICATE').length - 1) {
+    throw unusable('it contains a malformed PEM certificate');
+  }
+  return blocks.length === 0 ? {} : { caCertificates: blocks.join('\n') };
+}
+
+function proxyOf(proxy: string | undefined): Pick<RemoteKeys, 'proxy'> {
+  if (proxy === undefined) return {};
+  if (/^https?:\/\/[^/?#]+\/?$/.test(proxy) && URL.canParse(proxy)) return { proxy };
+  throw unusable('`proxy` must be a URL such as http://proxy.example.com:3128');
 }
 
 function keyOf(text: string): Buffer {

@@ -16,4 +16,9 @@ export interface S3Place {
   readonly region: string;
   /** Absent: names begin with that of the cluster. */
   readonly prefix?: string;
+  /** Path style if absent. */
+  readonly addressing?: 'path' | 'virtual-host';
 }
+
+export const s3Endpoint = ({ endpoint, region }: S3Place): string =>
+  endpoint?.replace(/\/+$/, '') ?? `https://s3.${region}.amazonaws.com`;

@@ -728,6 +728,10 @@ export interface S3Bucket {
    * Names in the bucket begin so, then with the cluster's name. Two Swarms that use one bucket need one each.
    */
   prefix?: string;
+  /**
+   * Whether requests name the bucket in the path (`https://host/bucket`) or in the host name (`https://bucket.host`). If omitted, `path` is used.
+   */
+  addressing?: 'path' | 'virtual-host';
 }
 /**
  * One schedule.

@@ -1,0 +1,61 @@
+/** Connection pools for an S3 store, with an optional private CA and proxy. */
+import { Agent as HttpAgent } from 'node:http';
+import { Agent as HttpsAgent } from 'node:https';
+import { type Socket } from 'node:net';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
+import { HttpProxyAgent } from 'http-proxy-agent';
+import { HttpsProxyAgent } from 'https-proxy-agent';
+import { type RemoteKeys } from '../../core/remote/secret';
+import { within } from '../time-limit';
+
+/** Unused connections close after the timeout, so a store does not need to be closed. */
+const POOL = { keepAlive: true, timeout: 15_000 };
+
+export function createAgents(
+  { caCertificates, proxy }: RemoteKeys,
+  connectMs: number,
+): { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpAgent } {
+  const options = { ...POOL, ca: caCertificates };
+  if (proxy === undefined) {
+    return { httpAgent: new HttpAgent(POOL), httpsAgent: new HttpsAgent(options) };
+  }
+  return {
+    httpAgent: new HttpProxyAgent(proxy, { ca: caCertificates }),
+    httpsAgent: new TunnelAgent(proxy, options, connectMs),
+  };
+}
+
+/** Adds a timeout for CONNECT, and verification of the store's certificate, to HttpsProxyAgent. */
+class TunnelAgent extends HttpsProxyAgent<string> {
+  readonly #connectMs: number;
+
+  constructor(proxy: string, options: typeof POOL, connectMs: number) {
+    super(proxy, options);
+    // The base class applies the options only to its connection to the proxy. Without
+    // `secureEndpoint`, it guesses the protocol from the call stack and never reuses a tunnel.
+    Object.assign(this.options, options, { secureEndpoint: true });
+    this.#connectMs = connectMs;
+  }
+
+  override async connect(
+    ...[request, options]: Parameters<HttpsProxyAgent<string>['connect']>
+  ): Promise<Socket> {
+    let status = 0;
+    request.once('proxyConnect', ({ statusCode }: { statusCode: number }) => (status = statusCode));
+    const verified = {
+      ...options,
+      // For an IP address, the base class would compare the certificate with the proxy's name.
+      checkServerIdentity: (_: string, certificate: PeerCertificate) =>
+        checkServerIdentity(options.host ?? '', certificate),
+    };
+    const socket = await within(this.#connectMs, [], async (signal) => {
+      // Read synchronously by `connect`. Aborting the request does not close a pending tunnel.
+      Object.assign(this.connectOpts, { signal });
+      return await super.connect(request, verified);
+    });
+    if (status === 200) return socket;
+    // The base class would present the proxy's response as if it came from the store.
+    socket.destroy();
+    throw new Error(`the proxy rejected the connection with HTTP ${status}`);
+  }
+}

@@ -1,0 +1,66 @@
+/** Configures the AWS SDK. Only s3-loader.ts may load this module. */
+import { S3, S3ServiceException } from '@aws-sdk/client-s3';
+import { messageOf } from '../../core/errors';
+import { type RemoteKeys } from '../../core/remote/secret';
+import { s3Endpoint, type S3Place } from '../../core/remote/spec';
+import { InvalidResponseError, StatusError } from './s3-errors';
+import { S3Transport, type Timeouts } from './s3-transport';
+
+// The SDK is pinned to a version that supports Node 20. Its notice about later versions would
+// put plain text into the JSON log.
+process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
+
+export function createClient(place: S3Place, keys: RemoteKeys, timeouts: Timeouts): S3 {
+  const client = new S3({
+    // Explicit values keep the SDK from using the environment, ~/.aws or instance metadata.
+    credentials: {
+      accessKeyId: keys.accessKeyId ?? '',
+      secretAccessKey: keys.secretAccessKey ?? '',
+      ...(keys.sessionToken === null ? {} : { sessionToken: keys.sessionToken }),
+    },
+    endpoint: s3Endpoint(place),
+    region: place.region,
+    forcePathStyle: place.addressing !== 'virtual-host',
+    defaultsMode: 'standard',
+    authSchemePreference: ['sigv4'],
+    useFipsEndpoint: false,
+    useDualstackEndpoint: false,
+    useArnRegion: false,
+    disableS3ExpressSessionAuth: true,
+    // Many compatible stores reject the default CRC checksums. Uploads carry Content-MD5 instead.
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    expectContinueHeader: false,
+    // S3Store retries, because it also has to cover invalid responses and conflicting writes.
+    retryMode: 'standard',
+    maxAttempts: 1,
+    requestHandler: new S3Transport(keys, timeouts),
+  });
+  client.middlewareStack.add((next) => async (args) => await next(args).catch(translateError), {
+    step: 'initialize',
+    priority: 'high',
+  });
+  return client;
+}
+
+interface SdkError {
+  readonly Code?: string;
+  readonly $response?: {
+    readonly statusCode: number;
+    readonly headers: Readonly<Record<string, string>>;
+  };
+}
+
+function translateError(error: unknown): never {
+  const { $response: response, Code: code = '' } = error as SdkError;
+  if (response === undefined) throw error;
+  if (response.statusCode < 300) {
+    throw new InvalidResponseError('the response is malformed', { cause: error });
+  }
+  const { location, 'x-amz-bucket-region': region } = response.headers;
+  throw new StatusError(response.statusCode, code, [
+    error instanceof S3ServiceException && code !== '' ? messageOf(error) : '',
+    region === undefined ? '' : `the bucket is in region ${region}`,
+    location === undefined ? '' : `redirected to ${location.replace(/\?.*/, '')}`,
+  ]);
+}

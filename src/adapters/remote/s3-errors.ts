@@ -1,0 +1,128 @@
+/** Translates failed S3 requests into condition reasons and hints. */
+import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+
+/** The store returned a status other than 2xx. */
+export class StatusError extends Error {
+  readonly status: number;
+  /** The S3 error code; empty if the response was not an S3 error document. */
+  readonly code: string;
+
+  constructor(status: number, code: string, details: readonly string[]) {
+    const text = [code, ...details].filter((each) => each !== '').join(', ');
+    super(`HTTP ${status}${text === '' ? '' : ` (${text.slice(0, 400)})`}`);
+    this.status = status;
+    this.code = code;
+  }
+}
+
+/** The response claims success but does not follow the S3 protocol. */
+export class InvalidResponseError extends Error {}
+
+/** No data was transferred for the duration of the idle timeout. */
+export class StalledError extends Error {}
+
+type Diagnosis = readonly [kind: ErrorKind, reason: string, hint: string];
+
+const DENIED: Diagnosis = [
+  'refused',
+  'RemoteDenied',
+  'Check the credentials in the secret of `archive.remote` and their permissions on the bucket',
+];
+const EXPIRED: Diagnosis = [
+  'refused',
+  'RemoteDenied',
+  'Store new credentials in a new secret and update `archive.remote.secret`',
+];
+const BUSY: Diagnosis = [
+  'transient',
+  'RemoteBusy',
+  'If this persists, check the health and rate limits of the store',
+];
+const FULL: Diagnosis = ['transient', 'RemoteFull', 'Free space in the store or raise its quota'];
+const REGION: Diagnosis = [
+  'refused',
+  'RemoteMisconfigured',
+  'Set `region` and `endpoint` in `archive.remote.s3` to those of the bucket',
+];
+const ENDPOINT_HINT =
+  'Check that `archive.remote.s3.endpoint` is the S3 API of the store, and check `addressing`';
+const UNSUPPORTED: Diagnosis = ['refused', 'RemoteMisconfigured', ENDPOINT_HINT];
+/** Transient, because a load balancer may serve a maintenance page. */
+const INVALID: Diagnosis = ['transient', 'RemoteMisconfigured', ENDPOINT_HINT];
+const UNREACHABLE: Diagnosis = [
+  'transient',
+  'RemoteUnreachable',
+  'Check the endpoint, the network path from this node, and the proxy if one is configured',
+];
+const UNTRUSTED: Diagnosis = [
+  'transient',
+  'RemoteUnreachable',
+  'Check the certificate of the store. For a private CA, append its PEM certificate to the secret of `archive.remote`',
+];
+
+/** See "Error responses" in the Amazon S3 API reference. */
+const BY_CODE: Readonly<Record<string, Diagnosis>> = {
+  NoSuchBucket: ['refused', 'RemoteMissing', 'Create the bucket or correct its name'],
+  NoSuchKey: [
+    'refused',
+    'RemoteGone',
+    'Check that no lifecycle rule or other client deletes current objects',
+  ],
+  InvalidObjectState: [
+    'refused',
+    'RemoteDenied',
+    'Restore the object from its archival storage class',
+  ],
+  RequestTimeTooSkewed: ['refused', 'ClockWrong', 'Set the clock of this node'],
+  ExpiredToken: EXPIRED,
+  TokenRefreshRequired: EXPIRED,
+  AuthorizationHeaderMalformed: REGION,
+  IllegalLocationConstraintException: REGION,
+  InvalidRegion: REGION,
+  RequestTimeout: BUSY,
+  ConditionalRequestConflict: BUSY,
+  OperationAborted: BUSY,
+  IncompleteBody: BUSY,
+  BadDigest: BUSY,
+  XAmzContentSHA256Mismatch: BUSY,
+  QuotaExceeded: FULL,
+  QuotaExceededException: FULL,
+  XMinioAdminBucketQuotaExceeded: FULL,
+  XMinioStorageFull: FULL,
+  InsufficientStorage: FULL,
+};
+
+const BY_STATUS: Readonly<Record<number, Diagnosis>> = {
+  404: UNSUPPORTED,
+  407: UNREACHABLE,
+  408: BUSY,
+  413: [
+    'refused',
+    'RemoteMisconfigured',
+    'Allow request bodies of 5 MB in the store and its reverse proxy',
+  ],
+  429: BUSY,
+  501: UNSUPPORTED,
+  507: FULL,
+};
+
+function diagnose(error: unknown): Diagnosis {
+  if (error instanceof InvalidResponseError) return INVALID;
+  if (error instanceof StatusError) {
+    const fallback = error.status >= 500 ? BUSY : error.status < 400 ? REGION : DENIED;
+    return BY_CODE[error.code] ?? BY_STATUS[error.status] ?? fallback;
+  }
+  const { code = '' } = error as NodeJS.ErrnoException;
+  return /CERT|UNABLE_TO_VERIFY/.test(code) ? UNTRUSTED : UNREACHABLE;
+}
+
+export const isRetryable = (error: unknown): boolean =>
+  [BUSY, INVALID, UNREACHABLE].includes(diagnose(error));
+
+export function requestFailure(action: string, error: unknown): OperatingError {
+  const [kind, reason, hint] = diagnose(error);
+  // If every address of a host fails, Node throws an AggregateError with an empty message.
+  const causes: unknown[] = error instanceof AggregateError ? error.errors : [error];
+  const message = `could not ${action}: ${causes.map(messageOf).join(', ')}. ${hint}`;
+  return new OperatingError(kind, reason, message, error);
+}

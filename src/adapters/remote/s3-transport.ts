@@ -1,0 +1,118 @@
+/** HTTP transport for the AWS SDK that reads whole responses and times out on lack of progress. */
+import { Readable } from 'node:stream';
+import { NodeHttpHandler } from '@smithy/node-http-handler';
+import { type RemoteKeys } from '../../core/remote/secret';
+import { afterReading } from '../time-limit';
+import { createAgents } from './s3-agents';
+import { InvalidResponseError, StalledError } from './s3-errors';
+
+export interface Timeouts {
+  readonly connectMs: number;
+  /** The longest time without sending or receiving data. */
+  readonly idleMs: number;
+  /** The same for listings, during which a store may have to skip many delete markers. */
+  readonly listIdleMs: number;
+}
+
+type Handle = NodeHttpHandler['handle'];
+type Request = Parameters<Handle>[0];
+type Response = Awaited<ReturnType<Handle>>['response'];
+
+const CHUNK_BYTES = 64 * 1024;
+/** Far above any part or listing page. Limits memory use if the endpoint is wrong. */
+const RESPONSE_MAX_BYTES = 32 * 1024 * 1024;
+
+export class S3Transport extends NodeHttpHandler {
+  readonly #timeouts: Timeouts;
+
+  constructor(keys: RemoteKeys, timeouts: Timeouts) {
+    const { connectMs } = timeouts;
+    super({ ...createAgents(keys, connectMs), connectionTimeout: connectMs, socketTimeout: 0 });
+    this.#timeouts = timeouts;
+  }
+
+  override async handle(...[request, options]: Parameters<Handle>): ReturnType<Handle> {
+    const caller = options?.abortSignal as AbortSignal | undefined;
+    caller?.throwIfAborted();
+    // On Node 20, AbortSignal.any leaks memory for as long as the caller's signal lives.
+    const controller = new AbortController();
+    const abort = (): void => controller.abort(caller?.reason);
+    caller?.addEventListener('abort', abort);
+    const idleMs = isListing(request) ? this.#timeouts.listIdleMs : this.#timeouts.idleMs;
+    const { progress, stop } = watchProgress(idleMs, controller);
+    try {
+      if (Buffer.isBuffer(request.body)) {
+        request.body = Readable.from(chunks(request.body, progress), { objectMode: false });
+      }
+      const { response } = await super.handle(request, { abortSignal: controller.signal });
+      progress();
+      const body = await readBody(response.body as Readable, progress);
+      controller.signal.throwIfAborted();
+      if (response.statusCode < 300) checkSuccess(request, response, body);
+      // A store can reject an upload without reading it, which would leave the connection open.
+      else if (request.method === 'PUT') controller.abort();
+      response.body = Readable.from([body]);
+      return { response };
+    } catch (error) {
+      controller.abort(error);
+      throw controller.signal.reason;
+    } finally {
+      stop();
+      caller?.removeEventListener('abort', abort);
+    }
+  }
+}
+
+const isListing = (request: Request): boolean => 'list-type' in request.query;
+
+function watchProgress(
+  idleMs: number,
+  controller: AbortController,
+): Record<'progress' | 'stop', () => void> {
+  let isIdle = false;
+  const timer = setTimeout(() => {
+    isIdle = true;
+    afterReading(() => {
+      if (isIdle) {
+        controller.abort(new StalledError(`timed out after ${idleMs / 1000} s without progress`));
+      }
+    });
+  }, idleMs);
+  return {
+    progress: () => {
+      isIdle = false;
+      timer.refresh();
+    },
+    stop: () => clearTimeout(timer),
+  };
+}
+
+function* chunks(content: Buffer, progress: () => void): Generator<Buffer> {
+  for (let offset = 0; offset < content.length; offset += CHUNK_BYTES) {
+    progress();
+    yield content.subarray(offset, offset + CHUNK_BYTES);
+  }
+}
+
+async function readBody(body: AsyncIterable<Buffer>, progress: () => void): Promise<Buffer> {
+  const received: Buffer[] = [];
+  let length = 0;
+  for await (const chunk of body) {
+    progress();
+    length += chunk.length;
+    if (length > RESPONSE_MAX_BYTES) throw new InvalidResponseError('the response is too large');
+    received.push(chunk);
+  }
+  return Buffer.concat(received);
+}
+
+/** The SDK accepts almost any 2xx response, including a login page. */
+function checkSuccess(request: Request, { headers }: Response, body: Buffer): void {
+  if (isListing(request)) {
+    if (body.includes('</ListBucketResult>')) return;
+    throw new InvalidResponseError('the response is not a complete S3 listing');
+  }
+  if (body.length > 0 && headers['content-type']?.startsWith('text/html') === true) {
+    throw new InvalidResponseError('the response is an HTML page');
+  }
+}
