@@ -128,6 +128,8 @@ describe('off-site uploads', () => {
     });
 
     it('keeps the open segment intact if the response to a PUT is lost', async () => {
+      server.start(store, [KEY], HOUR_MS);
+      await server.until(() => store.count('remove') === 1);
       store.refuse('stored');
       server.append(2, 'two');
       await server.until(({ problem }) => problem !== null);
