@@ -104,6 +104,23 @@ describe('off-site uploads', () => {
       await server.untilCurrent();
     });
 
+    it('is withdrawn if the open segment loses a part, until it is uploaded again', async () => {
+      server.append(2, 'two');
+      await server.untilCurrent();
+      store.refuse('put');
+      store.expire(/\/open\/.*000000$/);
+      expect((await server.untilListed()).store?.restorableUntil).to.equal(null);
+      store.heal();
+      await server.until(() => openWal() === 'onetwo');
+    });
+
+    it('is withdrawn while an incomplete backup proves that later WAL exists', async () => {
+      store.refuse('put', /backups/);
+      server.backUp(3);
+      const report = await server.until(({ problem }) => problem !== null);
+      expect(report.store?.restorableUntil).to.equal(null);
+    });
+
     it('is withdrawn if the only backup is lost', async () => {
       server.backups.clear();
       store.expire(/\/backups\//);

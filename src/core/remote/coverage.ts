@@ -3,7 +3,7 @@ import { isUsable, reachOf, type BaseBackup } from '../archive/backups';
 import { describeRange, type SegmentRange } from '../archive/inventory';
 import { nameOfSegment, parseSegment, segmentAt, segmentStart } from '../archive/wal-files';
 import { belongs } from '../archive/way';
-import { formatLsn, furthestLsn, lsnBytes, type Lsn } from '../postgres/lsn';
+import { compareLsn, formatLsn, furthestLsn, lsnBytes, type Lsn } from '../postgres/lsn';
 import { historyFile, lineageOf, type Histories, type Lineage } from '../replication/timelines';
 import { BACKUPS, OPEN } from './items';
 import { type RestoreObstacle } from './report';
@@ -14,6 +14,8 @@ export interface StoreContents {
   readonly segmentBytes: number;
   /** Complete and readable in the store. */
   readonly backups: readonly BaseBackup[];
+  /** Every backup with a description in the store, even if its data is incomplete. */
+  readonly described: readonly BaseBackup[];
   /** The amount of WAL that a run of an open segment is known to contain. */
   readonly openBytes: (run: Run) => number;
 }
@@ -74,5 +76,36 @@ function withOpenSegment(store: StoreContents, lineage: Lineage, endLsn: Lsn): C
     if (segment.number === next) bytes = Math.max(...index.runs(entry).map(openBytes));
   }
   const openLsn = formatLsn(lsnBytes(segmentStart(next, segmentBytes)) + BigInt(bytes));
-  return { obstacle: null, lineage, lsn: furthestLsn([endLsn, openLsn]) ?? endLsn };
+  const lsn = furthestLsn([endLsn, openLsn]) ?? endLsn;
+  const name = nameOfSegment({ timeline: lineage.timeline, number: next }, segmentBytes);
+  if (isDamaged(index, name)) {
+    return blocked('WalMissing', `segment ${name} is incomplete or unreadable`);
+  }
+  return hasLaterWal(store, lineage, lsn)
+    ? blocked(
+        'NotVerified',
+        `WAL after ${lsn} on timeline ${lineage.timeline} has not been uploaded yet`,
+      )
+    : { obstacle: null, lineage, lsn };
+}
+
+/** Whether the segment after the last usable one was stored, but can no longer be read. */
+function isDamaged(index: StoreIndex, name: string): boolean {
+  if (index.readable(name) === undefined && index.runs(name).some(({ last }) => last !== null)) {
+    return true;
+  }
+  const open = index.open.has(OPEN + name) ? index.runs(OPEN + name) : [];
+  const isBroken = ({ key, scattered }: Run): boolean =>
+    key === 'unreadable' || (scattered?.size ?? 0) > 0;
+  return index.hashes(name).size > 1 || (open.length > 0 && open.every(isBroken));
+}
+
+/** A restore to the latest state is refused if a history file or a backup proves that WAL is missing. */
+function hasLaterWal({ described }: StoreContents, lineage: Lineage, lsn: Lsn): boolean {
+  return (
+    compareLsn(lsn, lineage.history.at(-1)?.endLsn ?? '0/0') <= 0 ||
+    described.some(
+      ({ timeline, stopLsn }) => timeline === lineage.timeline && compareLsn(stopLsn, lsn) > 0,
+    )
+  );
 }

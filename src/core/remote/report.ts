@@ -19,7 +19,12 @@ export interface UploadContext {
 /** Why the store alone cannot restore the latest state of the cluster. */
 export interface RestoreObstacle {
   readonly reason:
-    'NoBackup' | 'HistoryMissing' | 'HistoryConflict' | 'WalMissing' | 'RemoteKeyMissing';
+    | 'NoBackup'
+    | 'HistoryMissing'
+    | 'HistoryConflict'
+    | 'WalMissing'
+    | 'NotVerified'
+    | 'RemoteKeyMissing';
   readonly message: string;
 }
 

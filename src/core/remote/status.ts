@@ -123,7 +123,8 @@ function storeTrouble({ spec, situation }: View, store: StoreReport): OffSiteTro
     const { reason, message } = obstacle;
     const hint = reason === 'NoBackup' ? `. To take one, run: pgswarm backup ${spec.cluster}` : '';
     const because = `the off-site copy cannot be restored: ${message}${hint}`;
-    return reason === 'HistoryMissing' ? unknown(reason, because) : { reason, because };
+    const isTransient = reason === 'HistoryMissing' || reason === 'NotVerified';
+    return isTransient ? unknown(reason, because) : { reason, because };
   }
   if (restorableUntil === null) {
     return unknown('NotVerified', 'the off-site copy has not caught up with the primary yet');

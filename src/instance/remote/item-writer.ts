@@ -37,8 +37,8 @@ export class ItemWriter {
       let index = 0;
       for await (const { bytes, isLast } of inParts(chunks)) {
         const part = { item, run: upload.run, index: index++, isLast };
-        // A backup must not become complete before all of its existing parts have been compared.
-        if (isLast && item.startsWith(BACKUPS)) await Promise.all(inFlight);
+        // The final part certifies that all earlier parts were stored or compared.
+        if (isLast) await Promise.all(inFlight);
         if (errors.length > 0) break;
         const sending: Promise<void> = this.#send(part, bytes, upload, work)
           .catch((error: unknown) => void errors.push(error))

@@ -63,8 +63,13 @@ export class Location {
 
   /** The backups whose data and description are complete and readable. */
   get backups(): readonly CataloguedBackup[] {
-    return [...this.#descriptions.values()].filter(({ id }) =>
-      [BACKUPS, ABOUT].every((folder) => this.#index.readable(folder + id) !== undefined),
+    return this.described.filter(({ id }) => this.#index.readable(BACKUPS + id) !== undefined);
+  }
+
+  /** The backups with a readable description, whether or not their data is complete. */
+  get described(): readonly CataloguedBackup[] {
+    return [...this.#descriptions.values()].filter(
+      ({ id }) => this.#index.readable(ABOUT + id) !== undefined,
     );
   }
 

@@ -224,6 +224,7 @@ export class Session {
       index,
       segmentBytes,
       backups: baseBackupsOf(backups),
+      described: baseBackupsOf(this.location.described),
       openBytes: (run) => this.#open.bytesOf(run),
     };
   }
