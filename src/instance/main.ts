@@ -208,8 +208,9 @@ async function untilEnded(
     instance.terminate();
   };
   process.on('SIGTERM', terminate).on('SIGINT', terminate);
-  if (isRefused(volume))
+  if (isRefused(volume)) {
     supervisor.start(volumeCheck(environment, log, () => instance.terminate()));
+  }
   await instance.run();
   process.off('SIGTERM', terminate).off('SIGINT', terminate);
 }

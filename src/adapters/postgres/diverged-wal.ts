@@ -2,14 +2,19 @@
  * What lies in a directory of WAL beyond a position, as pg_waldump reads it. A server that crashed
  * does not know itself where its WAL ends: it ends before the first record that is not valid.
  */
-import { spawn } from 'node:child_process';
-import { readdir } from 'node:fs/promises';
-import { createInterface } from 'node:readline';
-import { parseSegment, segmentAt, segmentStart } from '../../core/archive/wal-files';
+import { open, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  nameOfSegment,
+  parseSegment,
+  segmentAt,
+  segmentBefore,
+  segmentStart,
+} from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
-import { programEnvironment, programPath } from './programs';
 import { type Stretch } from '../../core/replication/timelines';
 import { endOf } from './wal-record';
+import { dumpWal } from './waldump';
 
 export interface WalBeyond {
   /** False when a part is not there any more: there was at least what is told here. */
@@ -63,11 +68,17 @@ export async function readWalBeyond(
 ): Promise<WalBeyond> {
   let beyond = NOTHING;
   for (const stretch of stretches) {
-    const fromLsn = await firstReadable(stretch, source);
+    const numbers = await writtenSegments(stretch, source);
+    const fromLsn = firstReadable(stretch, numbers, source.segmentBytes);
     if (fromLsn !== stretch.fromLsn) beyond = { ...beyond, isWhole: false };
-    if (fromLsn === null) continue;
+    const last = numbers.at(-1);
+    if (fromLsn === null || last === undefined) continue;
+    const end = stretch.endLsn === null ? last : segmentBefore(stretch.endLsn, source.segmentBytes);
+    if (end - segmentAt(fromLsn, source.segmentBytes) >= numbers.length) {
+      beyond = { ...beyond, isWhole: false };
+    }
     const readable = { ...stretch, fromLsn };
-    await forEachLine(readable, source, (line) => {
+    await dumpWal(optionsFor(readable, last, source), source, (line) => {
       beyond = withRecord(beyond, line, readable, source.segmentBytes);
     });
   }
@@ -99,45 +110,63 @@ export function withRecord(
   };
 }
 
-/** Where reading can begin: older segments may have been removed by a checkpoint. */
-async function firstReadable(
-  { timeline, fromLsn }: Stretch,
+/** The numbers of the stretch's segments in ascending order, without preallocated or recycled ones. */
+async function writtenSegments(
+  { timeline, fromLsn, endLsn }: Stretch,
   { walDirectory, segmentBytes }: WalSource,
-): Promise<Lsn | null> {
+): Promise<readonly number[]> {
+  const first = segmentAt(fromLsn, segmentBytes);
+  const last = endLsn === null ? Infinity : segmentBefore(endLsn, segmentBytes);
+  const numbers: number[] = [];
+  for (const name of (await readdir(walDirectory)).toSorted()) {
+    const segment = parseSegment(name, segmentBytes);
+    if (segment?.timeline !== timeline || segment.number < first || segment.number > last) continue;
+    const address = await firstPageAddress(join(walDirectory, name));
+    if (address === BigInt(segment.number) * BigInt(segmentBytes)) numbers.push(segment.number);
+  }
+  return numbers;
+}
+
+/** Reads `xlp_pageaddr`, the second eight bytes of a WAL page header. */
+async function firstPageAddress(path: string): Promise<bigint> {
+  const file = await open(path, 'r');
+  try {
+    const { buffer } = await file.read(Buffer.alloc(8), 0, 8, 8);
+    return buffer.readBigUInt64LE();
+  } finally {
+    await file.close();
+  }
+}
+
+/** Where reading can begin: older segments may have been removed by a checkpoint. */
+function firstReadable(
+  { fromLsn }: Stretch,
+  [first]: readonly number[],
+  segmentBytes: number,
+): Lsn | null {
   const wanted = segmentAt(fromLsn, segmentBytes);
-  const [first] = (await readdir(walDirectory))
-    .flatMap((name) => parseSegment(name, segmentBytes) ?? [])
-    .filter((segment) => segment.timeline === timeline && segment.number >= wanted)
-    .toSorted((a, b) => a.number - b.number);
-  if (first?.number === wanted) return fromLsn;
-  if (first !== undefined) return segmentStart(first.number, segmentBytes);
+  if (first === wanted) return fromLsn;
+  if (first !== undefined) return segmentStart(first, segmentBytes);
   // The next record would have begun a new segment: there is none.
   return segmentStart(wanted, segmentBytes) === fromLsn ? fromLsn : null;
 }
 
-/** Manual: "pg_waldump". It ends with an error at the end of the WAL: that is how an end looks. */
-async function forEachLine(
+/**
+ * The first and last segments must be named. Otherwise pg_waldump reads the segment size from an
+ * arbitrary file in the directory, and fails if that is a preallocated segment.
+ */
+function optionsFor(
   { timeline, fromLsn, endLsn }: Stretch,
-  { walDirectory, binDirectory, signal, recordsMax }: WalSource,
-  onLine: (line: string) => void,
-): Promise<void> {
-  signal.throwIfAborted();
-  const range = [`--start=${fromLsn}`, ...(endLsn === null ? [] : [`--end=${endLsn}`])];
-  const limit = recordsMax === undefined ? [] : [`--limit=${recordsMax}`];
-  const child = spawn(
-    programPath(binDirectory, 'pg_waldump'),
-    [`--timeline=${timeline}`, ...range, ...limit, `--path=${walDirectory}`],
-    { stdio: ['ignore', 'pipe', 'ignore'], env: programEnvironment(), signal },
-  );
-  const failed = new Promise<never>((_, reject) => child.on('error', reject));
-  const read = (async (): Promise<void> => {
-    for await (const line of createInterface({ input: child.stdout })) onLine(line);
-  })();
-  const closed = new Promise((resolve) => child.on('close', resolve));
-  await Promise.race([Promise.all([read, closed]), failed]);
-  signal.throwIfAborted();
-  // Truncated output must not be mistaken for the end of the WAL.
-  if (child.signalCode !== null) {
-    throw new Error(`could not read WAL: pg_waldump was terminated by ${child.signalCode}`);
-  }
+  last: number,
+  { walDirectory, segmentBytes, recordsMax }: WalSource,
+): readonly string[] {
+  const endsInLast = endLsn !== null && segmentBefore(endLsn, segmentBytes) === last;
+  return [
+    `--path=${walDirectory}`,
+    `--start=${fromLsn}`,
+    ...(endsInLast ? [`--end=${endLsn}`] : []),
+    ...(recordsMax === undefined ? [] : [`--limit=${recordsMax}`]),
+    nameOfSegment({ timeline, number: segmentAt(fromLsn, segmentBytes) }, segmentBytes),
+    nameOfSegment({ timeline, number: last }, segmentBytes),
+  ];
 }

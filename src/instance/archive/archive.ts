@@ -549,8 +549,9 @@ export class Archive implements WalBeside {
       await this.#histories.read(parts.store);
       await this.#repair.run(parts, this.#inventory(parts), signal);
     }
-    if (errors.length > 0)
+    if (errors.length > 0) {
       throw new OperatingError('transient', 'PeerUnreachable', errors.join('; '));
+    }
   }
 
   #measured({ totalBytes: sizeBytes, freeBytes }: ArchiveSpace): VolumeSpace {

@@ -2,12 +2,10 @@
  * Reads WAL before it is replayed, to know where a recovery will stop. The segments are brought from
  * the archive a few at a time, and pg_waldump prints what is asked for.
  */
-import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { programEnvironment, programPath } from '../../adapters/postgres/programs';
+import { dumpWal } from '../../adapters/postgres/waldump';
 import { type Inventory, type SegmentRange } from '../../core/archive/inventory';
 import {
   nameOfSegment,
@@ -127,16 +125,7 @@ export class WalRecords {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     for (let number = from; number <= to + 1; number += 1) await this.#hold(way, number);
     const where = [`--path=${directory}`, `--timeline=${TIMELINE}`, `--start=${startLsn}`];
-    const child = spawn(programPath(binDirectory, 'pg_waldump'), [...where, ...options], {
-      stdio: ['ignore', 'pipe', 'ignore'],
-      env: programEnvironment(),
-    });
-    const failed = new Promise<never>((_, reject) => child.on('error', reject));
-    // It ends with an error where the WAL ends: that is how an end looks.
-    const read = (async (): Promise<void> => {
-      for await (const line of createInterface({ input: child.stdout })) onLine(line);
-    })();
-    await Promise.race([read, failed]);
+    await dumpWal([...where, ...options], { binDirectory }, onLine);
   }
 
   /** What nobody has is a hole, or the end: whoever reads sees that there is nothing. */

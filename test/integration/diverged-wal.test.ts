@@ -1,0 +1,81 @@
+import { cpSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { readWalBeyond, type WalBeyond } from '../../src/adapters/postgres/diverged-wal';
+import { nameOfSegment } from '../../src/core/archive/wal-files';
+import { messageOf } from '../../src/core/errors';
+import { BareServer } from './support/bare-server';
+import { findBinDirectory, runAs } from './support/instance-process';
+
+const segmentBytes = 16 * 1024 ** 2;
+
+describe('counting the commits beyond a timeline fork', () => {
+  const binDirectory = findBinDirectory();
+  let server: BareServer;
+  let walDirectory: string;
+  /** The position before each of three commits, which are in consecutive segments. */
+  const starts: string[] = [];
+  const segments: string[] = [];
+
+  before(async function () {
+    if (binDirectory === null || runAs() === null) this.skip();
+    server = await BareServer.create(binDirectory);
+    await server.start();
+    for (const table of ['a', 'b', 'c']) {
+      server.sql('select pg_switch_wal()');
+      starts.push(server.sql('select pg_current_wal_lsn()'));
+      server.sql(`create table ${table} ()`);
+      segments.push(server.sql('select pg_walfile_name(pg_current_wal_lsn())'));
+    }
+  });
+
+  after(async () => {
+    if (starts.length === 0) return;
+    await server.quiet();
+    await server.gone();
+    server.remove();
+  });
+
+  function preallocate(first: number): void {
+    for (let number = first; number < first + 50; number += 1) {
+      const path = join(walDirectory, nameOfSegment({ timeline: 1, number }, segmentBytes));
+      writeFileSync(path, '');
+      truncateSync(path, segmentBytes);
+    }
+  }
+
+  // Preallocated segments surround the real ones, because the order of directory entries varies.
+  beforeEach(() => {
+    walDirectory = mkdtempSync(join(tmpdir(), 'pgswarm-diverged-'));
+    preallocate(20);
+    const source = join(server.sql('show data_directory'), 'pg_wal');
+    for (const name of segments) cpSync(join(source, name), join(walDirectory, name));
+    preallocate(70);
+  });
+  afterEach(() => rmSync(walDirectory, { recursive: true }));
+
+  const read = (fromLsn = starts[0]!, endLsn: string | null = null): Promise<WalBeyond> =>
+    readWalBeyond([{ timeline: 1, fromLsn, endLsn }], {
+      walDirectory,
+      segmentBytes,
+      binDirectory: binDirectory!,
+      signal: new AbortController().signal,
+    });
+
+  it('finds every commit among preallocated segments', async () => {
+    expect(await read()).to.include({ commits: 3, isWhole: true });
+    expect(await read(starts[0], starts[2])).to.include({ commits: 2, isWhole: true });
+    expect(await read('0/14000000')).to.include({ commits: 0, isWhole: true });
+  });
+
+  it('reports an incomplete count if a segment is blank', async () => {
+    writeFileSync(join(walDirectory, segments[1]!), Buffer.alloc(segmentBytes));
+    expect(await read()).to.include({ commits: 1, isWhole: false });
+  });
+
+  it('fails if a segment cannot be read', async () => {
+    truncateSync(join(walDirectory, segments[0]!), 100);
+    expect(await read().catch(messageOf)).to.include('could not read WAL');
+  });
+});
