@@ -1,6 +1,5 @@
 /** The off-site workers: what reaches the store, and what the report claims about it. */
 import { randomBytes } from 'node:crypto';
-import { buffer } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { Remote } from '../../src/adapters/remote/remote';
@@ -9,6 +8,7 @@ import { messageOf } from '../../src/core/errors';
 import { PART_BYTES } from '../../src/core/remote/parts';
 import { CONCURRENT_PARTS } from '../../src/instance/remote/item-writer';
 import { LongTransfer } from '../../src/instance/remote/pacing';
+import { partsOf } from '../../src/instance/restore/store-reader';
 import { BASE, lsnAt, MemoryObjects, Uploader } from '../support/off-site-uploader';
 
 const KEY = randomBytes(32);
@@ -27,7 +27,10 @@ describe('off-site uploads', () => {
     const found: Record<string, string> = {};
     for (const [item, seen] of await remote.items(BASE, signal)) {
       if (seen.whole === null || item.startsWith('owner/')) continue;
-      found[item] = (await buffer(remote.get(BASE, item, seen, signal))).toString('latin1');
+      const parts = partsOf(item, seen.whole).map(
+        async (part) => await remote.getPart(BASE, part, signal),
+      );
+      found[item] = Buffer.concat(await Promise.all(parts)).toString('latin1');
     }
     return found;
   };

@@ -1,72 +1,11 @@
 /** Encrypted items, their parts, and the secret of an off-site store. */
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect } from 'chai';
-import { FolderStore } from '../../src/adapters/remote/folder-store';
-import { Remote } from '../../src/adapters/remote/remote';
 import { seal, unseal } from '../../src/adapters/remote/sealing';
-import { messageOf } from '../../src/core/errors';
-import { itemsOf, PART_BYTES } from '../../src/core/remote/parts';
+import { itemsOf } from '../../src/core/remote/parts';
 import { parseRemoteSecret } from '../../src/core/remote/secret';
 
 const KEY = randomBytes(32);
-const SIGNAL = new AbortController().signal;
-
-async function* chunksOf(bytes: Buffer, length = 700_000): AsyncGenerator<Buffer> {
-  for (let at = 0; at < bytes.length; at += length) {
-    yield await Promise.resolve(bytes.subarray(at, at + length));
-  }
-}
-
-async function whole(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
-  const all: Buffer[] = [];
-  for await (const chunk of chunks) all.push(chunk);
-  return Buffer.concat(all);
-}
-
-describe('places off site', () => {
-  let folder: string;
-  before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'pgswarm-remote-'));
-  });
-  after(async () => {
-    await rm(folder, { recursive: true });
-  });
-
-  it('keeps items in encrypted parts, and goes on where it was cut short', async () => {
-    const store = new FolderStore(folder);
-    const remote = new Remote(store, [KEY]);
-    const content = randomBytes(2 * PART_BYTES + 17);
-    const copying = { item: 'backups/b1', run: '0123456789abcdef', signal: SIGNAL };
-    let sent = 0;
-    const sending = (most: number) => async (): Promise<void> => {
-      sent += 1;
-      if (sent > most) throw new Error('cut short');
-      await Promise.resolve();
-    };
-    const cut = { ...copying, onPart: sending(1) };
-    const cutShort = await remote.put('cut/7', chunksOf(content), cut).catch(messageOf);
-    expect(cutShort).to.equal('cut short');
-    const items = await remote.items('cut/7', SIGNAL);
-    expect(items.get('backups/b1')?.whole).to.equal(null);
-
-    sent = 0;
-    const again = { ...copying, onPart: sending(9) };
-    await remote.put('cut/7', chunksOf(content, 123_457), again, items.get('backups/b1'));
-    expect(sent).to.equal(2);
-    const after = (await remote.items('cut/7', SIGNAL)).get('backups/b1')!;
-    expect(after.whole).to.deep.equal({ run: copying.run, parts: 3 });
-    expect(
-      (await whole(remote.get('cut/7', 'backups/b1', after, SIGNAL))).equals(content),
-    ).to.equal(true);
-    expect(await remote.databases('cut', SIGNAL)).to.deep.equal(['7']);
-
-    await remote.remove('cut/7', 'backups/b1', after, SIGNAL);
-    expect(await store.list('cut/', SIGNAL)).to.deep.equal([]);
-  }).timeout(30_000);
-});
 
 describe('a part off site', () => {
   const sealed = seal(KEY, 'orders/1/a', Buffer.from('text'));

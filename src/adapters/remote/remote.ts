@@ -4,19 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, OperatingError } from '../../core/errors';
 import { REMOTE_SECRET_FILE } from '../../core/names';
-import {
-  itemsOf,
-  parsePart,
-  renderPart,
-  type Items,
-  type ItemSeen,
-  type Part,
-} from '../../core/remote/parts';
+import { itemsOf, parsePart, renderPart, type Items, type Part } from '../../core/remote/parts';
 import { parseRemoteSecret } from '../../core/remote/secret';
 import { type RemoteSpec } from '../../core/remote/spec';
 import { type KeyState } from '../../core/remote/store-index';
 import { FolderStore } from './folder-store';
-import { inParts } from './in-parts';
 import { type ObjectStore } from './object-store';
 import { S3Store } from './s3-store';
 import { keyId, keyIdOfSealed, seal, unseal } from './sealing';
@@ -26,15 +18,6 @@ export interface RemotePlace {
   readonly secretsDirectory: string;
   /** Where `spec.volume` is mounted. */
   readonly volume: string;
-}
-
-export interface Copying {
-  readonly item: string;
-  /** 16 hexadecimal digits that stand for the very bytes. */
-  readonly run: string;
-  readonly signal: AbortSignal;
-  /** Before each part. */
-  readonly onPart?: () => Promise<void>;
 }
 
 /** A run id consists of this many digits of the key id, followed by as many random digits. */
@@ -76,8 +59,9 @@ export class Remote {
 
   /** Lists the parts whose names below `base` start with `prefix`, page by page. */
   async *parts(base: string, prefix: string, signal: AbortSignal): AsyncGenerator<readonly Part[]> {
-    const names = await this.#store.list(`${base}/${prefix}`, signal);
-    yield names.flatMap((name) => parsePart(name.slice(base.length + 1)) ?? []);
+    for await (const names of this.#store.listPages(`${base}/${prefix}`, signal)) {
+      yield names.flatMap((name) => parsePart(name.slice(base.length + 1)) ?? []);
+    }
   }
 
   async removePart(base: string, part: Part, signal: AbortSignal): Promise<void> {
@@ -101,51 +85,6 @@ export class Remote {
     );
   }
 
-  /** Returns when all of it is there. What `seen` has of the same run is not sent again. */
-  async put(
-    base: string,
-    chunks: AsyncIterable<Buffer>,
-    { item, run, signal, onPart }: Copying,
-    seen?: ItemSeen,
-  ): Promise<ItemSeen> {
-    const known = seen?.runs.get(run) ?? new Set<number>();
-    const there = new Set<number>();
-    for await (const { bytes, isLast } of inParts(chunks)) {
-      const index = there.size;
-      if (isLast || !known.has(index)) {
-        await onPart?.();
-        await this.putPart(base, { item, run, index, isLast }, bytes, signal);
-      }
-      there.add(index);
-    }
-    return { runs: new Map([[run, there]]), whole: { run, parts: there.size } };
-  }
-
-  /** Throws when it is not whole. */
-  async *get(
-    base: string,
-    item: string,
-    { runs, whole, alternatives = [] }: ItemSeen,
-    signal: AbortSignal,
-  ): AsyncGenerator<Buffer> {
-    if (whole === null) {
-      throw new OperatingError('refused', 'RemoteDamaged', `${base}/${item} off site is not whole`);
-    }
-    const { run, parts } = whole;
-    for (let index = 0; index < parts; index += 1) {
-      try {
-        yield await this.getPart(base, { item, run, index, isLast: index === parts - 1 }, signal);
-      } catch (error) {
-        // Runs can differ in their compressed bytes, so another run is only read from its start.
-        const [next, ...rest] = alternatives;
-        const isUnreadable = error instanceof OperatingError && error.kind === 'refused';
-        if (index > 0 || next === undefined || !isUnreadable) throw error;
-        yield* this.get(base, item, { runs, whole: next, alternatives: rest }, signal);
-        return;
-      }
-    }
-  }
-
   async putPart(base: string, part: Part, bytes: Buffer, signal: AbortSignal): Promise<void> {
     const [key] = this.#keys;
     if (key === undefined) throw new Error('there is no key');
@@ -156,22 +95,6 @@ export class Remote {
   async getPart(base: string, part: Part, signal: AbortSignal): Promise<Buffer> {
     const name = `${base}/${renderPart(part)}`;
     return unseal(this.#keys, name, await this.#store.get(name, signal));
-  }
-
-  /** Its end first: what is cut short leaves nothing that looks whole. */
-  async remove(
-    base: string,
-    item: string,
-    { runs, whole }: ItemSeen,
-    signal: AbortSignal,
-  ): Promise<void> {
-    for (const [run, indexes] of runs) {
-      const last = whole?.run === run ? whole.parts - 1 : null;
-      for (const index of [...indexes].toSorted((a, b) => b - a)) {
-        const part = { item, run, index, isLast: index === last };
-        await this.#store.remove(`${base}/${renderPart(part)}`, signal);
-      }
-    }
   }
 }
 

@@ -98,7 +98,8 @@ async function discard(
     if (isExpired && archive.locate(file) === null) expired.push(entry);
   });
   let count = 0;
-  for (const entry of expired) {
+  // Oldest first, because their object locks expire first.
+  for (const entry of expired.sort()) {
     if (deletions.isSuspended) break;
     if (await deletions.remove({ runs: location.index.runs(entry) }, work)) count += 1;
   }
