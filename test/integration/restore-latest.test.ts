@@ -50,7 +50,7 @@ describeInTurn(3, 'a restore to latest', function () {
   const cleanUp: (() => Promise<void>)[] = [];
   let server: RestoringServer;
   let ownArchive: string;
-  let [second, third] = ['', ''];
+  let [first, second, third] = ['', '', ''];
   let copies = 0;
 
   /** Commits a row, followed by a record of many pages, and returns the archived segment's name. */
@@ -113,7 +113,7 @@ describeInTurn(3, 'a restore to latest', function () {
     ownArchive = join(server.pg1.home, 'archive');
     await server.pg1.sql('create table numbers (n int)');
     await server.backUp();
-    await write(1);
+    first = await write(1);
     second = await write(2);
     third = await write(3);
   });
@@ -131,6 +131,16 @@ describeInTurn(3, 'a restore to latest', function () {
       for (const name of [second, third]) reopen(archive, name, 100);
     });
     expect(result).to.equal('WalMissing: 1 2');
+  });
+
+  it('prefers the WAL in a backup to a shorter open segment', async () => {
+    const result = await restoreCopy((archive) => {
+      const paths = readdirSync(archive, { recursive: true, encoding: 'utf8' });
+      const label = basename(paths.find((path) => path.includes('.backup-'))!);
+      reopen(archive, label.slice(0, label.indexOf('.')), 64 / PAGE_BYTES);
+      rmSync(find(archive, first));
+    });
+    expect(result).to.equal('WalMissing: ');
   });
 
   it('fails at a corrupt segment', async () => {
