@@ -113,8 +113,10 @@ export function planDownload(
   const candidates = [choice.backup, ...choice.older];
   const first = Math.min(...candidates.map((b) => segmentAt(b.startLsn, archive.segmentBytes)));
   const needed = kind === 'immediate' ? [] : fromNumber(choice.segments, first);
-  const available = [...walItems(database.items)].filter(({ item }) => isAvailable(database, item));
-  const segments = available.filter(({ segment }) => segment !== null && contains(needed, segment));
+  const isRelevant = ({ item, segment }: WalItem): boolean =>
+    isAvailable(database, item) && (segment === null || contains(needed, segment));
+  const available = [...walItems(database.items, isRelevant)];
+  const segments = available.filter(({ segment }) => segment !== null);
   // Naming a backup settles which of two histories led to it.
   const since = request.backup === null ? 0 : choice.backup.timeline;
   const ancestors = lineageOf(choice.timeline, archive.histories)?.history ?? [];

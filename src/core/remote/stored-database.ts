@@ -41,13 +41,18 @@ export interface WalItem extends StoredFile {
   readonly segment: Segment | null;
 }
 
-export function* walItems(items: Items): Generator<WalItem> {
+export function* walItems(
+  items: Items,
+  isWanted: (wal: WalItem) => boolean = () => true,
+): Generator<WalItem> {
   for (const item of items.keys()) {
     const name = item.slice(item.lastIndexOf('/') + 1);
     const stored = parseStoredFile(name);
     if (stored === null || item !== `wal/${folderOf(stored.file)}/${name}`) continue;
     const segment = parseSegment(renderWalFile(stored.file), SEGMENT_BYTES_DEFAULT);
-    yield { ...stored, item, segment };
+    const { file, hash, compression } = stored;
+    const wal = { file, hash, compression, item, segment };
+    if (isWanted(wal)) yield wal;
   }
 }
 

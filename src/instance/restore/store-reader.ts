@@ -14,6 +14,7 @@ import { type Backup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
 import { messageOf, OperatingError } from '../../core/errors';
 import { chooseOpenSegments } from '../../core/remote/choose';
+import { ItemCollector } from '../../core/remote/item-collector';
 import { type Items, type ItemSeen, type Part } from '../../core/remote/parts';
 import {
   backupIds,
@@ -79,7 +80,11 @@ export class StoreReader implements StoredDatabase {
     const histories = join(this.folder, 'wal', 'histories');
     await rm(histories, { recursive: true, force: true });
     await mkdir(histories, { recursive: true, mode: 0o700 });
-    await concurrently([...walItems(this.items)], async (wal) => {
+    const wanted = walItems(
+      this.items,
+      ({ item, file }) => file.kind === 'history' || !isAvailable(this, item),
+    );
+    await concurrently([...wanted], async (wal) => {
       if (!isAvailable(this, wal.item)) await this.#checkIncomplete(wal.item);
       else if (wal.file.kind === 'history') await this.#readHistory(wal);
     });
@@ -95,7 +100,11 @@ export class StoreReader implements StoredDatabase {
   async withRun(item: string, read: (run: Run) => Promise<void>): Promise<void> {
     const { whole = null, alternatives = [] } = this.items.get(item) ?? {};
     let problem = `${item} is missing or incomplete`;
-    for (const run of whole === null ? [] : [whole, ...alternatives]) {
+    // Runs with an old key are deleted after re-encryption, so they are tried last.
+    const rank = ({ run }: Run): number =>
+      this.#location.remote.keyOfRun(run) === 'current' ? 0 : 1;
+    const runs = whole === null ? [] : [whole, ...alternatives];
+    for (const run of runs.toSorted((a, b) => rank(a) - rank(b))) {
       try {
         await read(run);
         return;
@@ -118,7 +127,12 @@ export class StoreReader implements StoredDatabase {
   }
 
   async #list(): Promise<void> {
-    this.items = await this.#location.remote.items(this.#base, this.#location.signal);
+    const { remote, signal } = this.#location;
+    const collector = new ItemCollector();
+    for await (const page of remote.parts(this.#base, '', signal)) {
+      for (const part of page) collector.add(part);
+    }
+    this.items = collector.finish();
     await concurrently(backupIds(this.items), async (id) => {
       const item = `about/${id}`;
       await this.withRun(item, async (run) => {

@@ -1,0 +1,43 @@
+/**
+ * Groups the pages of a listing by item. A store can hold a million segments, so the indexes of a
+ * run are dropped as soon as it is complete: `runs` contains only incomplete runs.
+ */
+import { type Items, type ItemSeen, type Part } from './parts';
+
+interface PendingRun {
+  readonly item: string;
+  readonly run: string;
+  readonly indexes: Set<number>;
+  parts: number | null;
+}
+
+const NO_RUNS: ItemSeen['runs'] = new Map();
+
+export class ItemCollector {
+  readonly #items = new Map<string, ItemSeen>();
+  readonly #pending = new Map<string, PendingRun>();
+
+  add({ item, run, index, isLast }: Part): void {
+    const key = `${item}/${run}`;
+    const pending = this.#pending.get(key) ?? { item, run, indexes: new Set(), parts: null };
+    pending.indexes.add(index);
+    if (isLast) pending.parts = index + 1;
+    if (pending.indexes.size !== pending.parts) {
+      this.#pending.set(key, pending);
+      return;
+    }
+    this.#pending.delete(key);
+    const whole = { run, parts: pending.parts };
+    const seen = this.#items.get(item);
+    if (seen === undefined) this.#items.set(item, { runs: NO_RUNS, whole });
+    else this.#items.set(item, { ...seen, alternatives: [...(seen.alternatives ?? []), whole] });
+  }
+
+  finish(): Items {
+    for (const { item, run, indexes } of this.#pending.values()) {
+      const seen = this.#items.get(item) ?? { runs: NO_RUNS, whole: null };
+      this.#items.set(item, { ...seen, runs: new Map(seen.runs).set(run, indexes) });
+    }
+    return this.#items;
+  }
+}
