@@ -1,0 +1,39 @@
+/** Cluster records as a release stores them in Swarm configs. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Docker } from '../../../src/adapters/swarm/docker';
+import { createStore } from '../../../src/adapters/swarm/store';
+import { type Store } from '../../../src/core/ports';
+import { type Situation } from '../../../src/core/situation';
+import { recordFolder } from '../recorded';
+
+/** Specs of Swarm configs, by name. */
+export type Configs = Record<string, { readonly Name: string }>;
+
+export interface StoredRecords {
+  readonly configs: Configs;
+  /** What the release itself read from each config. */
+  readonly values: Readonly<Record<string, unknown>>;
+  /** Settled clusters, including the Swarm services that the release created for them. */
+  readonly clusters: readonly Situation[];
+}
+
+export const recordsFile = (version: string): string => join(recordFolder(version), 'records.json');
+
+export const storedRecords = (version: string): StoredRecords =>
+  JSON.parse(readFileSync(recordsFile(version), 'utf8')) as StoredRecords;
+
+/** The real store, on a Docker that can only create and read the given configs. */
+export function storeOn(configs: Configs): Store {
+  const docker = {
+    get: (path: string) => {
+      const name = path.slice('/configs/'.length);
+      return Promise.resolve({ ID: name, Version: { Index: 1 }, Spec: configs[name] });
+    },
+    post: (_: string, { body }: { readonly body: Configs[string] }) => {
+      configs[body.Name] = body;
+      return Promise.resolve({ ID: body.Name });
+    },
+  };
+  return createStore(docker as unknown as Docker);
+}

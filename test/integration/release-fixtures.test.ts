@@ -1,0 +1,86 @@
+/** The current instance manager opens volumes that 0.2.0 wrote before its primary was killed. */
+import { expect } from 'chai';
+import { type Task } from '../../src/core/protocol';
+import { type RestoreOrder } from '../../src/core/restore/bootstrap';
+import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
+import { itInTurn } from '../support/turns';
+import { findBinDirectory, runAs } from './support/instance-process';
+import { isPrimary } from './support/reports';
+
+const ROWS = [
+  '1|base backup',
+  '2|archived segment',
+  '3|open segment',
+  '4|open segment, second part',
+];
+
+const restoreFrom = (source: Pick<RestoreOrder, 'volume' | 'remoteOf'>): Task => ({
+  kind: 'initialise',
+  volumeId: 'v2',
+  restore: {
+    ...source,
+    backup: null,
+    target: {
+      point: { kind: 'latest' },
+      isExclusive: false,
+      timeline: 'latest',
+      action: 'promote',
+    },
+  },
+});
+
+/** Fills the server's volume with the task, starts it as a primary and returns its rows. */
+async function rowsAfter({ leader, instance }: Server, task: Task): Promise<readonly string[]> {
+  leader.assign('pg2', task);
+  const { report } = await leader.until(
+    'pg2',
+    ({ volume, problem }) => volume.kind === 'tagged' || problem !== null,
+  );
+  expect(report.problem?.message).to.equal(undefined);
+  leader.assign('pg2', PRIMARY);
+  await leader.until('pg2', isPrimary);
+  return (await instance.sql('select * from notes order by id')).split('\n');
+}
+
+describe('volumes written by 0.2.0', () => {
+  let site: Site;
+  const offSiteRows = async (): Promise<readonly string[]> =>
+    rowsAfter(await site.start('copy', 'pg2'), restoreFrom({ volume: '', remoteOf: 'orders' }));
+
+  before(function () {
+    if (findBinDirectory()?.includes('/17/') !== true || runAs() === null) this.skip();
+  });
+  beforeEach(() => {
+    site = new Site('0.2.0');
+  });
+  afterEach(() => site.close());
+
+  it('restore every row from the off-site copy', async () => {
+    expect(await offSiteRows()).to.deep.equal(ROWS);
+  });
+
+  itInTurn(3, 'restore every row from the archive volume', async () => {
+    const server = await site.start('copy', 'pg2', { PGSWARM_SOURCE_DIR: site.path('archive') });
+    expect(await rowsAfter(server, restoreFrom({ volume: 'archive' }))).to.deep.equal(ROWS);
+  });
+
+  it('let another server take over every row on shared storage', async () => {
+    const server = await site.startShared('pg2');
+    server.leader.assign('pg2', { kind: 'idle', holder: 'pg1' });
+    await server.leader.until('pg2', ({ shared }) => shared?.volumeId === 'v1');
+    server.leader.nextTerm();
+    const rows = await rowsAfter(server, { kind: 'take-over', from: 'pg1', volumeId: 'v2' });
+    expect(rows).to.deep.equal(ROWS);
+  });
+
+  itInTurn(4, 'let the upgraded primary extend the same off-site copy', async () => {
+    const { leader, instance } = await site.startShared('pg1');
+    leader.assign('pg1', PRIMARY, { copiesOffSite: true });
+    await leader.until('pg1', (report) => isPrimary(report) && report.backups[0]?.id === BACKUP_ID);
+    await instance.sql("insert into notes values (5, 'after the upgrade')");
+    const segment = await instance.sql('select pg_walfile_name(pg_switch_wal())');
+    await site.uploaded(`/wal/.*/${segment}.*\\.end$`);
+    await instance.die();
+    expect(await offSiteRows()).to.deep.equal([...ROWS, '5|after the upgrade']);
+  });
+});
