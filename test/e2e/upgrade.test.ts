@@ -1,16 +1,25 @@
 /**
- * From the first release to this one and back, under a client that writes: the operators first, which
- * restarts no PostgreSQL, then the servers. Nothing that was acknowledged is lost.
+ * Upgrades from each earlier release and rolls back, while a client writes. The operators are
+ * upgraded first, which restarts no server or endpoint. No acknowledged row may be lost.
  */
+import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
 import { run, waitFor } from '../lab/shell';
+import { BUCKET, BUCKET_KEYS, hasStore, openBucket, type Bucket } from '../support/bucket';
+import { eventually } from '../support/eventually';
+import { RELEASES, type Release, type ReleaseVersion } from '../support/releases';
+import { describeInTurn, type Turn } from '../support/turns';
 import { Writer } from '../support/writer';
+import { ask } from './clients-writing';
 import { Deployment } from './deployment';
-import { FIRST_IMAGE, loadFirstRelease, unpackFirstRelease } from './first-release';
-import { describeInTurn } from '../support/turns';
+import { buildRelease, deployRelease } from './earlier-release';
 
+/** A run of `npm test` includes at most one upgrade. */
+const TURNS: Readonly<Record<ReleaseVersion, Turn>> = { '0.1.0': 1, '0.2.0': 5 };
+
+const SECRET = 'veteran-off-site';
 const CLUSTER = 'veteran';
 const SERVERS = ['pg1', 'pg2', 'pg3'];
 
@@ -27,12 +36,28 @@ spec:
 ${SERVERS.map((name) => `    - { name: ${name}, node: { hostname: n${name.slice(2)} }, port: 5470 }`).join('\n')}
 `;
 
-describeInTurn(5, 'an upgrade from the first release', function () {
-  this.timeout(400_000);
-  let deployment: Deployment;
-  let writer: Writer;
-  let isBegun = false;
+for (const release of RELEASES) {
+  describeInTurn(TURNS[release.version], `an upgrade from ${release.version}`, function () {
+    this.timeout(400_000);
+    testUpgrade(release);
+  });
+}
 
+function testUpgrade(release: Release): void {
+  const oldImage = `pgswarm:${release.version}`;
+  /** 0.1.0 has no endpoints, no off-site copies and no `upgrade` command. */
+  const isFirst = release.version === '0.1.0';
+  /** Run in reverse order, even if the setup fails halfway. */
+  const cleanups: (() => Promise<unknown>)[] = [];
+  let deployment: Deployment;
+  let checkout: string;
+  let writer: Writer;
+  let bucket: Bucket | null = null;
+
+  const oldPgswarm = async (...args: readonly string[]): Promise<string> => {
+    const env = { ...process.env, DOCKER_HOST: await deployment.manager() };
+    return run([process.execPath, join(checkout, 'dist/main.js'), ...args], { env });
+  };
   const must = async (...args: readonly string[]): Promise<string> =>
     deployment.mustPgswarm(...args);
   const postmasters = async (): Promise<readonly string[]> =>
@@ -57,25 +82,66 @@ describeInTurn(5, 'an upgrade from the first release', function () {
     console.log(`      ${what}: ${Math.round(durationMs)} ms without writes at most`);
   };
 
+  const endpoints = isFirst ? [] : SERVERS.map((server) => `pgswarm-${CLUSTER}-${server}_rw`);
+  const endpointContainers = async (): Promise<readonly string[]> => {
+    const containers = await Promise.all(endpoints.map((name) => deployment.containers(name)));
+    return containers.flat().map(({ id }) => id);
+  };
+  /** Retries, because the endpoint may still be restarting. */
+  const expectEndpointServes = async (): Promise<void> => {
+    if (isFirst) return;
+    const uri = (await must('connect', CLUSTER, '--with-password')).trim();
+    const rows = await eventually(() => ask(uri, 'select pg_is_in_recovery() as standby'));
+    expect(rows).to.deep.equal([{ standby: false }]);
+  };
+
+  /** Starts a bucket and returns the line of the spec that refers to it. */
+  async function offSiteSpec(): Promise<string> {
+    if (!hasStore()) return '';
+    bucket = await openBucket({ address: '0.0.0.0' });
+    cleanups.push(() => bucket!.close());
+    await deployment.secret(
+      SECRET,
+      `${BUCKET_KEYS}encryption-key = ${randomBytes(32).toString('base64')}\n`,
+    );
+    cleanups.push(() => deployment.docker(['secret', 'rm', SECRET]));
+    const s3 = {
+      bucket: BUCKET,
+      endpoint: `http://${deployment.addressForNodes()}:${bucket.port}`,
+    };
+    return `  archive: ${JSON.stringify({ remote: { secret: SECRET, s3 } })}\n`;
+  }
+
   before(async function () {
     this.timeout(900_000);
-    const release = await unpackFirstRelease();
-    if (release === null) this.skip();
+    checkout = (await buildRelease(release)) ?? this.skip();
     deployment = await Deployment.open();
-    await loadFirstRelease(deployment.lab, release);
-    const stack = join(release, 'manifests/pgswarm.yaml');
-    process.env['PGSWARM_IMAGE'] = FIRST_IMAGE;
-    await deployment
-      .update(['stack', 'deploy', '-c', stack, 'pgswarm'])
-      .finally(() => delete process.env['PGSWARM_IMAGE']);
-    // Its own command makes the cluster, as it was made then.
-    const file = deployment.file('veteran.yaml', SPEC);
-    const program = join(release, 'dist/main.js');
-    const env = { ...process.env, DOCKER_HOST: await deployment.manager() };
-    await run([process.execPath, program, 'apply', '-f', file, '--wait', '200'], { env });
-    writer = new Writer((await must('connect', CLUSTER, '--with-password')).trim());
+    const features = isFirst ? '' : `  endpoint: { port: 6470 }\n${await offSiteSpec()}`;
+    cleanups.push(async () => {
+      await must('upgrade', '--image', productImage);
+      await deployment.clear();
+    });
+    await deployRelease(deployment, checkout, oldImage);
+    await oldPgswarm(
+      'apply',
+      '-f',
+      deployment.file('veteran.yaml', SPEC + features),
+      '--wait',
+      '200',
+    );
+    if (bucket !== null) {
+      await oldPgswarm('backup', CLUSTER);
+      await eventually(async () => {
+        const status: unknown = JSON.parse(await oldPgswarm('status', CLUSTER, '-o', 'json'));
+        expect(status).to.have.nested.property('offSite.backups', 1);
+      });
+    }
+    await eventually(async () =>
+      expect(await endpointContainers()).to.have.length(endpoints.length),
+    );
+    writer = new Writer((await must('connect', CLUSTER, '--with-password', '--direct')).trim());
     await writer.start();
-    isBegun = true;
+    cleanups.push(() => writer.stop());
   });
 
   afterEach(async function () {
@@ -83,36 +149,44 @@ describeInTurn(5, 'an upgrade from the first release', function () {
   });
 
   after(async () => {
-    if (!isBegun) return;
-    await writer.stop();
-    await must('upgrade', '--image', productImage);
-    await must('delete', CLUSTER, '--volumes', '--yes');
+    for (const cleanup of cleanups.toReversed()) await cleanup();
   });
 
-  it('restarts no PostgreSQL when the operators are upgraded', async () => {
+  it('restarts no server or endpoint when the operators are upgraded', async () => {
     const before = await postmasters();
+    const containers = await endpointContainers();
     await under('other operators', () => must('upgrade', '--image', productImage));
-    await deployment.ready(CLUSTER, 'pg1');
-    const status = await deployment.status(CLUSTER);
-    expect(status).to.include({ image: FIRST_IMAGE, upgrade: productImage });
+    const status = await deployment.ready(CLUSTER, 'pg1');
+    expect(status).to.include({ image: oldImage, upgrade: productImage });
     expect(await postmasters()).to.deep.equal(before);
-    expect(await images()).to.deep.equal(all(FIRST_IMAGE));
+    expect(await images()).to.deep.equal(all(oldImage));
+    expect(await endpointContainers()).to.deep.equal(containers);
+    await expectEndpointServes();
   });
 
   it('gives the servers the new image when a person says so', async () => {
     await under('other servers', () => must('upgrade', CLUSTER));
     expect(await images()).to.deep.equal(all(productImage));
     await deployment.ready(CLUSTER, 'pg1');
+    await expectEndpointServes();
   });
 
+  if (!isFirst) {
+    it('restores from the off-site backup that the earlier release uploaded', async function () {
+      if (bucket === null) this.skip();
+      await must('drill', CLUSTER, '--remote');
+    });
+  }
+
   it('goes back', async () => {
-    await under('the first release again', async () => {
-      await must('upgrade', '--image', FIRST_IMAGE);
-      // These operators give the servers their own image by themselves.
+    await under(`rollback to ${release.version}`, async () => {
+      await must('upgrade', '--image', oldImage);
+      // The operators of 0.1.0 update the servers automatically.
+      if (!isFirst) await oldPgswarm('upgrade', CLUSTER);
       await waitFor('the former image on every server', 120_000, async () =>
-        (await images()).every((image) => image === FIRST_IMAGE) ? true : undefined,
+        (await images()).every((image) => image === oldImage) ? true : undefined,
       );
-      // Its operators leave another one than the declared server as primary.
+      // The operators of 0.1.0 do not switch back to the declared primary.
       await deployment.until(CLUSTER, 'every server at work', ({ servers }) =>
         servers.every(({ role, streaming }) => role === 'primary' || streaming),
       );
@@ -124,4 +198,4 @@ describeInTurn(5, 'an upgrade from the first release', function () {
     expect(writer.acknowledged).to.be.above(1000);
     expect(await writer.missingOnPrimary()).to.deep.equal([]);
   });
-});
+}

@@ -23,12 +23,19 @@ export async function buildNodeImage(daemon: Docker): Promise<string> {
 /** Compiles the program, builds the product image, and returns the image's name. */
 export async function buildProductImage(
   daemon: Docker,
-  options: { readonly program?: string | undefined; readonly tag?: string } = {},
+  options: {
+    readonly program?: string | undefined;
+    readonly checkout?: string;
+    readonly tag?: string;
+  } = {},
 ): Promise<string> {
   const tag = options.tag ?? productImage;
   const base = await ensureBaseImage(daemon);
-  await withContext(options.program, (context) =>
-    step(`building the image ${tag}`, () => buildImage(daemon, { tag, base, context })),
+  await withContext(
+    options.program,
+    (context) =>
+      step(`building the image ${tag}`, () => buildImage(daemon, { tag, base, context })),
+    options.checkout,
   );
   return tag;
 }

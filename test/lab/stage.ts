@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { contextParts, type ContextPart } from '../../src/adapters/package/context';
 import { step } from './progress';
 import { LabError, run } from './shell';
@@ -13,16 +13,18 @@ const buildDir = join(repository, '.build');
 
 /**
  * Runs `work` with a folder that holds everything the Dockerfile copies. `program` is a folder with a
- * compiled program, for an image of another version; without it, src is compiled.
+ * compiled program, for an image of another version; without it, src is compiled. `checkout` supplies
+ * the program's packages, scripts and schema. The Dockerfile is always the current one, whose layers are cached.
  */
 export async function withContext<T>(
   program: string | undefined,
   work: (context: string) => Promise<T>,
+  checkout = repository,
 ): Promise<T> {
   await mkdir(buildDir, { recursive: true });
   const context = await mkdtemp(join(buildDir, 'image-'));
   try {
-    const modules = await productionModules();
+    const modules = await productionModules(checkout);
     // Hard links: the builder reads the files, and nothing writes to them.
     await run(['cp', '-al', modules, join(context, 'node_modules')]);
     const compiled = join(context, 'dist');
@@ -31,7 +33,11 @@ export async function withContext<T>(
       { folder: repository, compiled, packages: [] },
       { kind: 'packages' },
     );
-    for (const part of parts) await place(part, join(context, part.path));
+    for (const part of parts) {
+      const isCopied = 'source' in part && part.source !== compiled;
+      const source = isCopied ? { source: join(checkout, relative(repository, part.source)) } : {};
+      await place({ ...part, ...source }, join(context, part.path));
+    }
     return await work(context);
   } finally {
     await rm(context, { recursive: true, force: true });
@@ -62,16 +68,16 @@ async function placeProgram(program: string | undefined, target: string): Promis
 }
 
 /** node_modules without the development tools, installed once for each package-lock.json. */
-async function productionModules(): Promise<string> {
+export async function productionModules(checkout: string): Promise<string> {
   const inputs = ['package-lock.json', 'package.json', '.npmrc'];
-  const present = inputs.filter((name) => existsSync(join(repository, name)));
+  const present = inputs.filter((name) => existsSync(join(checkout, name)));
   const hash = createHash('sha256');
-  for (const name of present.slice(0, 1)) hash.update(await readFile(join(repository, name)));
+  for (const name of present.slice(0, 1)) hash.update(await readFile(join(checkout, name)));
   const cached = join(buildDir, `modules-${hash.digest('hex').slice(0, 12)}`);
   if (!existsSync(cached)) {
     await step('installing the production packages', async () => {
       const fresh = await mkdtemp(join(buildDir, 'modules-new-'));
-      for (const name of present) await cp(join(repository, name), join(fresh, name));
+      for (const name of present) await cp(join(checkout, name), join(fresh, name));
       await run(['npm', 'ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], {
         cwd: fresh,
       });

@@ -1,0 +1,72 @@
+/** Builds an earlier release from Git history and deploys it in the lab. */
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { buildProductImage } from '../lab/images';
+import { attempt, pipe, run, waitFor } from '../lab/shell';
+import { productionModules } from '../lab/stage';
+import { type Release } from '../support/releases';
+import { ROOT, type Deployment } from './deployment';
+
+/** Returns the folder of the compiled release, or null if this clone lacks its commit. */
+export async function buildRelease({ commit }: Release): Promise<string | null> {
+  if ((await attempt(['git', '-C', ROOT, 'cat-file', '-e', commit])).code !== 0) return null;
+  const checkout = join(ROOT, '.build/releases', commit);
+  if (existsSync(checkout)) return checkout;
+  const unfinished = `${checkout}.new`;
+  rmSync(unfinished, { recursive: true, force: true });
+  mkdirSync(unfinished, { recursive: true });
+  await pipe(['git', '-C', ROOT, 'archive', commit], ['tar', '-x', '-C', unfinished]);
+  await run([join(ROOT, 'node_modules/.bin/tsc'), '-p', 'tsconfig.build.json', '--noCheck'], {
+    cwd: unfinished,
+  });
+  // The release may depend on packages that the current version no longer installs.
+  await run(['cp', '-al', await productionModules(unfinished), join(unfinished, 'node_modules')]);
+  renameSync(unfinished, checkout);
+  return checkout;
+}
+
+/** Returns when every operator runs the release, so that no newer one can create the cluster. */
+export async function deployRelease(
+  deployment: Deployment,
+  checkout: string,
+  image: string,
+): Promise<void> {
+  const { lab } = deployment;
+  await lab.load(
+    await buildProductImage(lab.hostDocker, {
+      program: join(checkout, 'dist'),
+      checkout,
+      tag: image,
+    }),
+  );
+  const previous = process.env['PGSWARM_IMAGE'];
+  process.env['PGSWARM_IMAGE'] = image;
+  try {
+    await deployment.update([
+      'stack',
+      'deploy',
+      '-c',
+      join(checkout, 'manifests/pgswarm.yaml'),
+      'pgswarm',
+    ]);
+  } finally {
+    if (previous === undefined) delete process.env['PGSWARM_IMAGE'];
+    else process.env['PGSWARM_IMAGE'] = previous;
+  }
+  const managers = (await deployment.docker(['node', 'ls', '-q', '-f', 'role=manager'])).split(
+    '\n',
+  );
+  await waitFor(`every operator to run ${image}`, 180_000, async () => {
+    const tasks = await deployment.docker([
+      'service',
+      'ps',
+      '--format',
+      '{{.CurrentState}} {{.Image}}',
+      'pgswarm_operator',
+    ]);
+    const running = tasks.split('\n').filter((task) => task.startsWith('Running'));
+    return running.length === managers.length && running.every((task) => task.endsWith(image))
+      ? true
+      : undefined;
+  });
+}
