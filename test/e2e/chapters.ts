@@ -151,9 +151,9 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
   'pgswarm restore orders --xid 731 --exclusive': '0',
   'pgswarm restore orders --accept': '0',
 };
-/** They need what a lab has not: a registry, other people's repositories, a way into the nodes. */
+/** They need what a lab has not: a registry, a bucket, other people's repositories, a way into the nodes. */
 const ELSEWHERE =
-  /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh/;
+  /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file/;
 
 export const linesToldBut = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)
