@@ -6,7 +6,16 @@ import { expect } from 'chai';
 import { isNow, type Turn } from '../support/turns';
 
 const ALL: readonly (readonly [name: string, options: readonly string[], turn?: Turn])[] = [
-  ['an ordinary one', ['--seed', '2']],
+  // Without a third server, the standby can only repair its archive from the replaced primary.
+  ['a rolling update of two servers', ['--steps', 'scale.1 roll.1']],
+  ['a bucket that refuses uploads', ['--steps', 'refuse-put.1']],
+  ['a bucket that refuses uploads for over a minute', ['--steps', 'alarm.1'], 1],
+  ['a key change followed by expired objects', ['--steps', 'rekey.1 expire.1'], 3],
+  [
+    'a new password, a failover that loses a commit, and delete followed by apply',
+    ['--steps', 'password.7 lossy-failover.1 recreate.1 publish.1'],
+    5,
+  ],
   [
     'a look back while nothing is written, a restore, accepted, and standbys that follow',
     ['--steps', 'switch.9850 preview.1167 write.3 restore.11 accept.1 switch.1 restart.5 write.4'],

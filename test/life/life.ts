@@ -1,6 +1,16 @@
 /** One life: a cluster on this machine, and the model beside it. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Status } from '../../src/core/status';
+import { BUCKET } from './place/bucket';
+import { EXTERNAL } from './place/network';
+import { offSiteSecret, PUBLISHER_SECRET } from './place/secrets';
 import { CLUSTER, type Place, type Typed } from './place/place';
-import { type Model } from './model/model';
+import { FEED, type Model } from './model/model';
+
+/** The limit for every command and wait. It allows for an overloaded machine. */
+export const TIMEOUT_MS = 240_000;
+export const WAIT = ['--wait', String(TIMEOUT_MS / 1000)];
+const POLL_MS = 200;
 
 /** What a person would have reported. */
 export class Difference extends Error {}
@@ -10,6 +20,12 @@ export interface Wanted {
   readonly primary: string;
   readonly servers: readonly string[];
   readonly parameters: Readonly<Record<string, string | number>>;
+  /** The numbers of the off-site encryption keys, newest first; absent without off-site copies. */
+  readonly keys?: readonly number[];
+  /** Whether the spec declares a subscription. */
+  readonly isSubscribed?: boolean;
+  /** The open file limit. Changing it replaces every container. */
+  readonly openFiles?: number;
 }
 
 export class Life {
@@ -39,6 +55,30 @@ export class Life {
     return this.wanted.servers.filter((server) => server !== this.primary);
   }
 
+  async statusText(): Promise<string> {
+    return (await this.place.type('status', CLUSTER)).text;
+  }
+
+  /** `goal` completes "waiting for". */
+  async until(goal: string, isReached: (status: Status) => boolean): Promise<void> {
+    if (await this.reaches(goal, isReached, TIMEOUT_MS)) return;
+    throw new Difference(`timed out waiting for ${goal}:\n${await this.statusText()}`);
+  }
+
+  async reaches(
+    goal: string,
+    isReached: (status: Status) => boolean,
+    withinMs: number,
+  ): Promise<boolean> {
+    this.say(`waiting for ${goal}`);
+    for (const endMs = performance.now() + withinMs; performance.now() < endMs;) {
+      const status = this.place.status();
+      if (status !== null && isReached(status)) return true;
+      await pause(POLL_MS);
+    }
+    return false;
+  }
+
   /** What must work. */
   async type(...words: readonly string[]): Promise<string> {
     this.say(`pgswarm ${words.join(' ')}`);
@@ -47,10 +87,10 @@ export class Life {
 
   /** After a failover the new primary is kept, as the cluster's status proposes. */
   async apply(changes: Partial<Wanted>): Promise<void> {
-    this.wanted = { ...this.wanted, primary: this.primary, ...changes };
+    this.wanted = { ...this.wanted, ...changes, primary: changes.primary ?? this.primary };
     this.say(`pgswarm apply: ${JSON.stringify(changes)}`);
     const file = document(this.wanted);
-    await this.#demand('apply', () => this.place.apply(file, '--wait', '120'));
+    await this.#demand('apply', () => this.place.apply(file, ...WAIT));
   }
 
   async #demand(words: string, act: () => Promise<Typed>): Promise<string> {
@@ -65,7 +105,30 @@ export class Life {
   }
 }
 
-export const document = ({ primary, servers, parameters }: Wanted): unknown => ({
+export const DECLARED = {
+  name: 'declared',
+  database: 'postgres',
+  publications: [FEED],
+  from: {
+    hosts: [`${EXTERNAL.host}:${EXTERNAL.publisherPort}`],
+    database: 'postgres',
+    user: 'postgres',
+    passwordSecret: PUBLISHER_SECRET,
+    tls: 'offered',
+  },
+};
+
+export const archiveSpec = (keys: readonly number[] = []): { readonly archive?: unknown } =>
+  keys.length === 0 ? {} : { archive: { remote: { secret: offSiteSecret(keys), s3: BUCKET } } };
+
+export const document = ({
+  primary,
+  servers,
+  parameters,
+  keys,
+  isSubscribed,
+  openFiles,
+}: Wanted): unknown => ({
   apiVersion: 'pgswarm.dev/v1',
   kind: 'PostgresCluster',
   metadata: { name: CLUSTER },
@@ -75,5 +138,8 @@ export const document = ({ primary, servers, parameters }: Wanted): unknown => (
     network: { subnet: '10.0.200.0/24' },
     primary,
     servers: servers.map((name) => ({ name, node: { hostname: name.replace('pg', 'n') } })),
+    ...archiveSpec(keys),
+    ...(isSubscribed === true ? { subscriptions: [DECLARED] } : {}),
+    ...(openFiles === undefined ? {} : { ulimits: { nofile: openFiles } }),
   },
 });

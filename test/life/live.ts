@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { messageOf } from '../../src/core/errors';
 import { Random } from '../sim/kernel/random';
 import { checkStructure } from './amcheck';
+import { checkCopies, finalCopies } from './checks/copies';
+import { WritableWatch } from './checks/writable';
 import { Difference, Life } from './life';
 import { Place } from './place/place';
 import { keepPlace } from './kept';
@@ -47,24 +49,24 @@ export async function live(course: Course, options: LifeOptions): Promise<Outcom
     options.say(line);
   };
   const { program, beginning, logs, keep } = options;
-  const place = await Place.open(program, beginning.template);
+  const place = await Place.open(program, { template: beginning.template });
   const life = new Life(place, beginning, say);
   const steps: Step[] = [];
   let difference: string | null = null;
+  const writable = new WritableWatch(place);
   try {
     await settle(life);
     for (const step of following(course, life)) {
       steps.push(step);
-      say(`── ${step.verb}.${step.seed}`);
-      await VERBS[step.verb]!.act(life, new Random(step.seed));
-      await settle(life);
+      await perform(life, step);
+      writable.check();
     }
-    if (life.model.restored === null) await checkStructure(life, new Random(course.seed));
-    if (keep !== null) await keepPlace(life, keep);
+    await finish(life, new Random(course.seed), { writable, keep });
   } catch (error) {
     difference = error instanceof Difference ? error.message : trouble(error);
     say(difference);
   }
+  await writable.stop();
   rmSync(logs, { recursive: true, force: true });
   if (difference !== null) {
     mkdirSync(logs, { recursive: true });
@@ -72,6 +74,40 @@ export async function live(course: Course, options: LifeOptions): Promise<Outcom
   }
   await place.close(difference === null ? null : logs);
   return { steps, difference, seconds: (performance.now() - beganMs) / 1000, story };
+}
+
+async function perform(life: Life, { verb, seed }: Step): Promise<void> {
+  const { bucket } = life.place;
+  const hasInheritedFault = bucket.fault !== null;
+  life.say(`── ${verb}.${seed}`);
+  await VERBS[verb]!.act(life, new Random(seed));
+  await settle(life);
+  if (hasInheritedFault) bucket.fault = null;
+}
+
+async function finish(
+  life: Life,
+  random: Random,
+  { writable, keep }: { readonly writable: WritableWatch; readonly keep: string | null },
+): Promise<void> {
+  life.place.bucket.fault = null;
+  if (life.model.restored !== null) {
+    if (keep !== null) {
+      await keepPlace(life, keep);
+      return;
+    }
+    await perform(life, { verb: 'undo', seed: 1 });
+  }
+  await checkStructure(life, random);
+  const { copies, problem } = await finalCopies(life);
+  // Killing the servers ensures that an orderly shutdown does not complete the copies.
+  await Promise.all([
+    writable.stop(),
+    keep === null ? life.place.swarm.end() : keepPlace(life, keep),
+  ]);
+  writable.check();
+  await checkCopies(life, copies);
+  if (problem !== null) throw new Difference(problem);
 }
 
 function* following({ seed, length, steps }: Course, life: Life): Generator<Step> {

@@ -2,15 +2,16 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isServing, type Status } from '../../src/core/status';
 import { messageOf } from '../../src/core/errors';
-import { Difference, type Life } from './life';
+import { Difference, TIMEOUT_MS, type Life } from './life';
 import { differences, type Contents } from './model/contents';
 import { fed, withPrepared, type Model } from './model/model';
 import { CLUSTER } from './place/place';
 import { readContents } from './place/read';
 import { untilFed } from './steps/feed';
+import { checkPasswords } from './steps/passwords';
+import { repairSubscription } from './steps/subscription';
 
-const SETTLED_WITHIN_MS = 150_000;
-const REPLAYED_WITHIN_MS = 20_000;
+const REPLAYED_WITHIN_MS = 60_000;
 const LOOK_EVERY_MS = 100;
 /** What was true before a step may still be said for so long. */
 const HEARD_MS = 250;
@@ -25,17 +26,20 @@ export async function settle(life: Life): Promise<void> {
   await untilFed(life);
   life.model = fed(life.model);
   await compare(life);
+  await checkPasswords(life);
 }
 
 /** Every server must have spoken since now. */
-async function untilWell({ place, wanted }: Life): Promise<void> {
+async function untilWell(life: Life): Promise<void> {
+  const { place, wanted } = life;
   const sinceMs = performance.now();
   place.ask();
   for (;;) {
     const status = place.status();
     const hasHeardAll = place.reportsSince(sinceMs).length >= wanted.servers.length;
     if (status !== null && isWell(status, wanted.servers) && hasHeardAll) return;
-    if (performance.now() - sinceMs > SETTLED_WITHIN_MS) {
+    if (hasHeardAll) await repairSubscription(life);
+    if (performance.now() - sinceMs > TIMEOUT_MS) {
       const [{ text: said }, { text: why }] = [
         await place.type('status', CLUSTER),
         await place.type('why', CLUSTER),
@@ -129,7 +133,7 @@ async function untilShown({ place }: Life): Promise<string> {
   for (;;) {
     const shown = place.reportsSince(sinceMs).find(({ restored }) => restored?.state === 'reached');
     if (shown !== undefined) return shown.server;
-    if (performance.now() - sinceMs > SETTLED_WITHIN_MS) {
+    if (performance.now() - sinceMs > TIMEOUT_MS) {
       const { text } = await place.type('status', CLUSTER);
       throw new Difference(`what was restored is not there to be looked at:\n${text}`);
     }

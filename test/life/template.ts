@@ -13,6 +13,8 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { eventually } from '../support/eventually';
+import { untilRestorable } from './checks/off-site-claims';
+import { claimsWritable } from './checks/writable';
 import { document, Life, type Wanted } from './life';
 import { type Model } from './model/model';
 import { MARKS } from './model/writes';
@@ -30,6 +32,8 @@ export interface Beginning {
 const WANTED: Wanted = {
   primary: 'pg1',
   servers: ['pg1', 'pg2', 'pg3'],
+  keys: [1],
+  isSubscribed: true,
   parameters: {
     ...{ shared_buffers: '16MB', max_connections: 40, max_prepared_transactions: 4 },
     // Nothing is committed but what a step commits: points in time lie exactly where they are meant to.
@@ -98,25 +102,28 @@ async function liveFirstHour(
 ): Promise<Beginning> {
   const place = await Place.open(program);
   try {
-    const { code, text } = await place.apply(document(WANTED), '--wait', '300');
+    const { code, text } = await place.apply(document(WANTED));
     if (code !== 0) throw new Error(`no cluster could be made: ${text}`);
     const model: Model = {
       ...{ fresh: 0, contents: {}, prepared: {} },
       ...{ points: [], restored: null, published: {} },
     };
     const life = new Life(place, { model, wanted: WANTED }, say);
+    await life.until('the first primary', claimsWritable);
     for (const database of ['template1', 'postgres', 'app']) {
       await life.sql(database, 'create extension amcheck');
     }
     await life.sql('app', `create table ${MARKS} (n int primary key, v text, pad text)`);
     await beginFeed(life);
+    await life.apply({});
     await place.sessions.close();
     await life.type('backup', CLUSTER, '--wait', '300');
     await untilEverywhere(place);
+    await untilRestorable(life, Date.now());
     life.model = { ...model, contents: await readContents(place.sessions, life.primary) };
     await remember(life);
     return { template: await place.freeze(volumes), wanted: WANTED, model: life.model };
   } finally {
-    await place.close(null);
+    await place.close(join(KEPT, '../beginning-logs'));
   }
 }

@@ -1,4 +1,5 @@
 /** What is known of a life without asking it. */
+import { type Login } from '../../../src/core/postgres/logins';
 import { type Contents, type TableContents } from './contents';
 
 /** What is there at a moment. */
@@ -15,10 +16,12 @@ export interface Prepared {
   readonly contents: TableContents;
 }
 
-/** In `app`; its rows come from outside. */
+/** The published table, and its copy in each subscribing database. */
 export const FEED = 'feed';
 
 export interface Model extends Held {
+  /** The owner's password; absent if never rotated. Deleting the cluster does not preserve it. */
+  readonly login?: Login | 'unknown';
   /** What `feed` has outside: it arrives here a little later. */
   readonly published: TableContents['rows'];
   /** Numbers up to here are in somebody's name. */
@@ -101,9 +104,11 @@ export function withPrepared(model: Model, names: readonly string[]): Model | nu
 
 /** All that was published has arrived. */
 export function fed(model: Model): Model {
-  const { app } = model.contents;
-  const feed = app?.tables[FEED];
-  if (app === undefined || feed === undefined) throw new Error(`there is no table ${FEED}`);
-  const tables = { ...app.tables, [FEED]: { ...feed, rows: model.published } };
-  return { ...model, contents: { ...model.contents, app: { ...app, tables } } };
+  const databases = Object.entries(model.contents).map(([name, database]) => {
+    const feed = database.tables[FEED];
+    if (feed === undefined) return [name, database] as const;
+    const tables = { ...database.tables, [FEED]: { ...feed, rows: model.published } };
+    return [name, { ...database, tables }] as const;
+  });
+  return { ...model, contents: Object.fromEntries(databases) };
 }

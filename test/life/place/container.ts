@@ -22,6 +22,8 @@ export interface ContainerOptions {
   readonly environment: Readonly<Record<string, string>>;
   /** From a path in the container to a folder of this machine. */
   readonly mounts: Readonly<Record<string, string>>;
+  /** The paths among `mounts` that are read-only. */
+  readonly readOnly: readonly string[];
   /** `/etc/hosts`: libpq looks names up there. */
   readonly hosts: string;
   readonly log: string;
@@ -33,9 +35,10 @@ export class Container {
   readonly #process: ChildProcess;
   readonly ended: Promise<number>;
 
-  constructor({ environment, mounts, hosts, log, program }: ContainerOptions) {
+  constructor({ environment, mounts, readOnly, hosts, log, program }: ContainerOptions) {
     const binds = Object.entries(mounts).map(
-      ([inside, outside]) => `mkdir -p '${inside}' && mount --bind '${outside}' '${inside}'`,
+      ([inside, outside]) =>
+        `mkdir -p '${inside}' && mount --bind -o ${readOnly.includes(inside) ? 'ro' : 'rw'} '${outside}' '${inside}'`,
     );
     const entrypoint = resolve(repository, 'manifests/image/entrypoint.sh');
     const start = ['exec', ...AS_POSTGRES, 'tini', '--', 'bash', `'${entrypoint}'`, 'instance'];
@@ -50,6 +53,7 @@ export class Container {
         PATH: `${resolve(__dirname, 'bin')}:${process.env['PATH'] ?? ''}`,
         LANG: 'C.UTF-8',
         NODE_ENV: 'production',
+        AWS_EC2_METADATA_DISABLED: 'true',
         LIFE_PROGRAM: program,
         PGSWARM_WAL_COMMAND: resolve(repository, 'manifests/image/wal-command.sh'),
       },
@@ -79,6 +83,7 @@ export class Container {
 
   /** A program in it, as the user postgres; what it prints. */
   async run(program: string, ...options: readonly string[]): Promise<string> {
+    if (!this.isRunning) throw new Error(`could not run ${program}: the container has exited`);
     const within = ['--target', String(await this.#first()), '--mount', '--pid', '--ipc', '--'];
     const all = [...within, ...AS_POSTGRES, program, ...options];
     const { stdout } = await promisify(execFile)('nsenter', all, {

@@ -1,16 +1,18 @@
 /** A PostgreSQL that is no part of the cluster, and publishes a table to it. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdirSync } from 'node:fs';
+import { chownSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AS_POSTGRES } from './container';
+import { EXTERNAL } from './network';
 import { POSTGRES } from './swarm';
 
 /** Where the servers of the cluster find its socket. */
 export const OUTSIDE = '/run/outside';
 
 /** Nothing here survives this machine; its WAL is read by subscriptions. */
-const SETTINGS = ['listen_addresses=', 'wal_level=logical', 'fsync=off', 'shared_buffers=16MB'];
+const SETTINGS = ['wal_level=logical', 'fsync=off', 'shared_buffers=16MB'];
+const HBA = 'local all all trust\nhost all all 127.0.0.0/8 scram-sha-256\n';
 
 export class Outside {
   readonly socket: string;
@@ -22,16 +24,20 @@ export class Outside {
   }
 
   /** `data`: as it was left, or to be made. */
-  static start(data: string, run: string): Outside {
+  static start(data: string, run: string, address: string): Outside {
     mkdirSync(run, { recursive: true });
     chownSync(run, POSTGRES, POSTGRES);
     const [command = '', ...options] = AS_POSTGRES;
     if (!existsSync(data)) {
       const initdb = ['initdb', '-D', data, '-U', 'postgres', '--auth=trust', '--no-sync'];
       execFileSync(command, [...options, ...initdb], { cwd: '/', stdio: 'ignore' });
+      writeFileSync(join(data, 'pg_hba.conf'), HBA);
     }
+    // The subscription created by hand connects to the socket of the default port.
+    symlinkSync(`.s.PGSQL.${EXTERNAL.publisherPort}`, join(run, '.s.PGSQL.5432'));
     const settings = SETTINGS.flatMap((each) => ['-c', each]);
-    const postgres = ['postgres', '-D', data, '-k', run, ...settings];
+    const tcp = ['-h', address, '-p', String(EXTERNAL.publisherPort)];
+    const postgres = ['postgres', '-D', data, '-k', run, ...tcp, ...settings];
     return new Outside(
       spawn(command, [...options, ...postgres], { cwd: '/', stdio: 'ignore' }),
       run,

@@ -1,23 +1,29 @@
 /**
- * All servers are on this machine: the name of a peer becomes an address of its own, and what is sent
- * there arrives at the peer's port. Loaded before the program, which knows nothing of it.
+ * Preloaded into each instance manager to simulate the overlay network. Every container accepts peer
+ * connections only on its own loopback address, and a server's name resolves to its newest container.
+ * The address of a replaced container therefore refuses connections. See network.ts.
  */
 const { Resolver } = require('node:dns/promises');
+const { readFile } = require('node:fs/promises');
 const { Agent } = require('node:http');
 const { Agent: EncryptedAgent } = require('node:https');
-const { createConnection } = require('node:net');
+const { createConnection, Server } = require('node:net');
 
-const ports = Object.entries(JSON.parse(process.env.PGSWARM_LIFE_PEERS ?? '{}'));
-const addressOf = (index) => `127.77.0.${index + 1}`;
+const { PGSWARM_LIFE_PEERS, PGSWARM_LIFE_ADDRESS, PGSWARM_PEER_PORT } = process.env;
+const ports = Object.values(JSON.parse(PGSWARM_LIFE_PEERS ?? '{}'));
 
-Resolver.prototype.resolve4 = (name) => {
-  const index = ports.findIndex(([peer]) => peer === name);
-  return Promise.resolve(index < 0 ? [] : [addressOf(index)]);
+Resolver.prototype.resolve4 = async (name) => [await readFile(`/run/addresses/${name}`, 'utf8')];
+
+const { listen } = Server.prototype;
+Server.prototype.listen = function (port, ...rest) {
+  const host = port === Number(PGSWARM_PEER_PORT) ? [PGSWARM_LIFE_ADDRESS] : [];
+  return listen.call(this, port, ...host, ...rest);
 };
 
+/** The third octet of a container's address identifies the server, and thus its peer port. */
 const placeOf = ({ host, port }) => {
-  const peer = ports.find((_, index) => addressOf(index) === host);
-  return peer === undefined ? { host, port } : { host: '127.0.0.1', port: peer[1] };
+  const [, server] = /^127\.77\.(\d+)\./.exec(host) ?? [];
+  return { host, port: ports[server] ?? port };
 };
 
 Agent.prototype.createConnection = (options) => createConnection(placeOf(options));

@@ -7,13 +7,13 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  statfsSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { Client, DatabaseError } from 'pg';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { messageOf } from '../../../src/core/errors';
@@ -22,9 +22,13 @@ import { type StoredRecord } from '../../../src/core/ports';
 import { type Report } from '../../../src/core/protocol';
 import { type Status } from '../../../src/core/status';
 import { recordingOutput } from '../../support/cli-ports';
+import { Bucket, type Objects } from './bucket';
+import { Network } from './network';
 import { IMAGE, startOperator, type LocalOperator } from './operator';
 import { OUTSIDE, Outside } from './outside';
 import { takePorts, type PortBlock } from './ports';
+import { createRoot } from './root';
+import { CONTROL_KEY } from './secrets';
 import { Sessions } from './sessions';
 import { LocalSwarm, type SwarmObjects } from './swarm';
 
@@ -34,15 +38,14 @@ export const SERVERS = ['pg1', 'pg2', 'pg3', 'pg4'];
 /** A command looks twice a second; here nobody waits for a person's eyes. */
 const HASTE = 5;
 
-/** Signs what the operator and the instances say to each other. */
-const KEY = Buffer.alloc(32, 7);
+/** Short enough for a step to wait until expired objects are noticed. */
+const LIST_BUCKET_EVERY_MS = 10_000;
+const BUCKET_FILE = 'volumes/bucket';
+const INVALID_PASSWORD = '28P01';
 
 /** What runs in a container, and what it waits for. */
 const PROCESSES =
   'for p in /proc/[0-9]*; do echo "$p $(cat $p/wchan) $(tr "\\0" " " < $p/cmdline)"; done 2>&1';
-
-const MEMORY = '/dev/shm';
-const ROOM_BYTES = 4 * 1024 ** 3;
 
 export interface Typed {
   readonly code: number;
@@ -59,8 +62,21 @@ export interface Template {
   readonly objects: SwarmObjects;
 }
 
+export interface PlaceOptions {
+  /** The saved cluster to continue with. */
+  readonly template?: Template;
+  /** Any cluster other than the default is a restore target, and has no publisher. */
+  readonly cluster?: string;
+  /** The initial contents of the bucket. */
+  readonly objects?: Objects;
+  /** Existing volumes: their directories, by name. */
+  readonly volumes?: Readonly<Record<string, string>>;
+}
+
 interface Rest {
-  readonly outside: Outside;
+  readonly build: string;
+  readonly bucket: Bucket;
+  readonly outside: Outside | null;
   readonly local: LocalOperator;
   readonly block: PortBlock;
   /** The operator's; those of the servers follow. */
@@ -81,7 +97,12 @@ export class Place {
   readonly root: string;
   readonly swarm: LocalSwarm;
   readonly sessions: Sessions;
-  readonly outside: Outside;
+  /** Sessions for background checks, which steps do not close. */
+  readonly probes: Sessions;
+  /** The program that the instances run. */
+  readonly build: string;
+  readonly bucket: Bucket;
+  readonly outside: Outside | null;
   readonly #local: LocalOperator;
   readonly #block: PortBlock;
   readonly #ports: Ports;
@@ -91,29 +112,31 @@ export class Place {
   private constructor(root: string, swarm: LocalSwarm, rest: Rest) {
     this.root = root;
     this.swarm = swarm;
+    this.build = rest.build;
+    this.bucket = rest.bucket;
     this.outside = rest.outside;
     this.#local = rest.local;
     this.#block = rest.block;
     this.#ports = rest.ports;
     this.#port = rest.port;
-    this.sessions = new Sessions(join(root, 'sessions'), (server) =>
-      join(swarm.runFolder(server), `.s.PGSQL.${portsOf(rest.ports, server).postgres}`),
-    );
+    const socketOf = (server: string): string =>
+      join(swarm.runFolder(server), `.s.PGSQL.${portsOf(rest.ports, server).postgres}`);
+    this.sessions = new Sessions(join(root, 'sessions'), socketOf);
+    this.probes = new Sessions(join(root, 'probes'), socketOf);
   }
 
-  /** `program`: the built one that the instances run. `template`: what the cluster begins with. */
-  static async open(program: string, template: Template | null = null): Promise<Place> {
+  /** `program` is the build that the instances run. */
+  static async open(program: string, options: PlaceOptions = {}): Promise<Place> {
+    const { template = null, cluster = CLUSTER, objects, volumes = {} } = options;
     const block = await takePorts();
     const port = block.next();
     const ports = Object.fromEntries(SERVERS.map((server) => [server, ownPorts(block)] as const));
-    const root = join(roomiest(), `pgswarm-life-${port}`);
-    // Whoever had these ports before was ended before it could tidy up.
-    rmSync(root, { recursive: true, force: true });
-    mkdirSync(root);
+    const root = createRoot();
+    mkdirSync(join(root, 'outside'));
+    const network = new Network(root, SERVERS, port);
     const peers = JSON.stringify(mapValues(ports, (own) => own.peers));
     const swarm = new LocalSwarm({
-      ...{ root, program, servers: SERVERS, mounts: { [OUTSIDE]: join(root, 'outside') } },
-      secrets: { control: KEY.toString('hex'), replication: 'replication', owner: 'owner' },
+      ...{ root, program, network, mounts: { [OUTSIDE]: join(root, 'outside') } },
       environmentOf: (server) => ({
         PGSWARM_OPERATOR: `127.0.0.1:${port}`,
         PGSWARM_PG_PORT: String(portsOf(ports, server).postgres),
@@ -121,20 +144,27 @@ export class Place {
         PGSWARM_PEER_PORT: String(portsOf(ports, server).peers),
         PGSWARM_PREVIEW_PORT: String(portsOf(ports, server).preview),
         PGSWARM_LIFE_PEERS: peers,
+        PGSWARM_REMOTE_LIST_MS: String(LIST_BUCKET_EVERY_MS),
       }),
     });
     if (template !== null) {
       await promisify(execFile)('cp', ['-a', template.volumes, root]);
       movePorts(join(root, 'volumes'), port - template.port);
     }
-    const outside = Outside.start(join(root, 'volumes/outside'), join(root, 'outside'));
+    for (const [name, folder] of Object.entries(volumes)) symlinkSync(folder, swarm.volume(name));
+    const address = network.externalAddress;
+    const bucket = await Bucket.open(address, objects ?? Bucket.load(join(root, BUCKET_FILE)));
+    const outside =
+      cluster === CLUSTER
+        ? Outside.start(join(root, 'volumes/outside'), join(root, 'outside'), address)
+        : null;
     if (template !== null) swarm.adopt(template.objects);
     const local = await startOperator({
-      ...{ cluster: CLUSTER, swarm, key: KEY, port, records: template?.records ?? [] },
+      ...{ cluster, swarm, key: CONTROL_KEY, port, records: template?.records ?? [] },
       portOf: (server) => portsOf(ports, server).postgres,
       log: join(root, 'logs', 'operator'),
     });
-    return new Place(root, swarm, { outside, local, block, port, ports });
+    return new Place(root, swarm, { build: program, bucket, outside, local, block, port, ports });
   }
 
   /** `pgswarm …`, as a person types it. */
@@ -180,7 +210,8 @@ export class Place {
     const records = await this.#local.store.list();
     await this.#local.stop();
     await this.swarm.end('SIGTERM');
-    await this.outside.stop('SIGINT');
+    await this.outside?.stop('SIGINT');
+    this.bucket.save(join(this.root, BUCKET_FILE));
     // Most of the WAL is empty: what takes no room is copied at once.
     const options = ['-a', '--sparse=always'];
     await promisify(execFile)('cp', [...options, join(this.root, 'volumes'), volumes]);
@@ -193,6 +224,28 @@ export class Place {
     const port = String(portsOf(this.#ports, server).postgres);
     const at = ['-h', '/run/pgswarm', '-p', port];
     return await this.swarm.container(server).run('timeout', '60', name, ...at, ...options);
+  }
+
+  /** Connects over TCP, as an application does. */
+  async acceptsLogin(server: string, user: string, password: string): Promise<boolean> {
+    const port = portsOf(this.#ports, server).postgres;
+    const client = new Client({
+      host: '127.0.0.1',
+      port,
+      database: 'app',
+      user,
+      password,
+      ssl: { rejectUnauthorized: false },
+    });
+    try {
+      await client.connect();
+      return true;
+    } catch (error) {
+      if (error instanceof DatabaseError && error.code === INVALID_PASSWORD) return false;
+      throw error;
+    } finally {
+      await client.end();
+    }
   }
 
   /** Where a preview on this server listens; null: there is none. */
@@ -220,14 +273,18 @@ export class Place {
       const [activity, processes] = [answer.catch(messageOf), running.catch(messageOf)];
       return `${server}: ${await activity}\n${await processes}`;
     });
-    return [...(await Promise.all(answers)), seen].join('\n\n');
+    return [...(await Promise.all(answers)), seen, [...this.bucket.objects.keys()].join('\n')].join(
+      '\n\n',
+    );
   }
 
   /** Nothing is left of it but its logs, where they are wanted. */
   async close(logs: string | null): Promise<void> {
     await this.sessions.end();
+    await this.probes.end();
     await this.swarm.end();
-    await this.outside.stop('SIGQUIT');
+    await this.outside?.stop('SIGQUIT');
+    this.bucket.close();
     await this.#local.stop();
     if (logs !== null) cpSync(join(this.root, 'logs'), logs, { recursive: true });
     rmSync(this.root, { recursive: true, force: true });
@@ -263,7 +320,7 @@ export class Place {
         facts: () => Promise.resolve([]),
         examine: never,
         createSecret: never,
-        attachedTo: never,
+        attachedTo: () => Promise.resolve(null),
         execute: never,
       }),
       signal: new AbortController().signal,
@@ -277,16 +334,6 @@ export class Place {
         },
       },
     };
-  }
-}
-
-/** In memory where there is room: no machine fails here, and a disk would only be slow. */
-function roomiest(): string {
-  try {
-    const { bavail, bsize } = statfsSync(MEMORY);
-    return bavail * bsize >= ROOM_BYTES ? MEMORY : tmpdir();
-  } catch {
-    return tmpdir();
   }
 }
 

@@ -2,15 +2,7 @@
  * A stand-in for Swarm: what its services say runs on this machine, each task in a container, with
  * volumes that outlive it. A container that has ended is followed by another one, as Swarm does it.
  */
-import {
-  chownSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { chownSync, existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type NodeSeen, type SwarmSeen, type TaskSeen } from '../../../src/core/observation';
@@ -18,6 +10,8 @@ import { type Swarm } from '../../../src/core/ports';
 import { hasEnded } from '../../../src/core/swarm/tasks';
 import { type ServiceDesired, type SwarmStep } from '../../../src/core/steps';
 import { Container } from './container';
+import { type Network } from './network';
+import { secretValue } from './secrets';
 
 /** User and group `postgres` of the image. */
 export const POSTGRES = 999;
@@ -29,10 +23,7 @@ const TASKS_KEPT = 5;
 export interface SwarmOptions {
   readonly root: string;
   readonly program: string;
-  /** Their names lead to this machine. */
-  readonly servers: readonly string[];
-  /** Files of the secrets, by purpose. */
-  readonly secrets: Readonly<Record<string, string>>;
+  readonly network: Network;
   /** Folders that every container has besides its own; by their path in it. */
   readonly mounts: Readonly<Record<string, string>>;
   /** What a server's container is told besides what its service says. */
@@ -61,6 +52,12 @@ interface Mount {
   readonly Type: string;
   readonly Source: string;
   readonly Target: string;
+  readonly ReadOnly?: boolean;
+}
+
+interface SecretReference {
+  readonly SecretName: string;
+  readonly File: { readonly Name: string };
 }
 
 export class LocalSwarm implements Swarm {
@@ -75,14 +72,7 @@ export class LocalSwarm implements Swarm {
 
   constructor(options: SwarmOptions) {
     this.#options = options;
-    for (const folder of ['volumes', 'tasks', 'secrets', 'logs', 'run']) this.#folder(folder);
-    writeFileSync(
-      join(options.root, 'hosts'),
-      `127.0.0.1 localhost ${options.servers.join(' ')}\n`,
-    );
-    for (const [name, value] of Object.entries(options.secrets)) {
-      writeFileSync(join(options.root, 'secrets', name), value);
-    }
+    for (const folder of ['volumes', 'tasks', 'logs', 'run']) this.#folder(folder);
   }
 
   observe(): Promise<SwarmSeen> {
@@ -136,13 +126,21 @@ export class LocalSwarm implements Swarm {
 
   /** The server's volumes are empty at its next start, as after the loss of its disk. */
   async loseVolumes(server: string): Promise<void> {
+    const restart = await this.takeDown(server);
+    for (const { Source: name } of volumesOf(this.#serviceOf(server).desired)) {
+      this.#removeVolume(name);
+    }
+    restart();
+  }
+
+  /** Kills a server's container. No replacement starts until the returned function is called. */
+  async takeDown(server: string): Promise<() => void> {
     const service = this.#serviceOf(server);
-    service.turn += 1;
+    const turn = (service.turn += 1);
     const { container } = this.#task(server);
     await container.kill();
     await container.ended;
-    for (const { Source: name } of volumesOf(service.desired)) this.#removeVolume(name);
-    this.#start(service, service.turn);
+    return () => this.#start(service, turn);
   }
 
   /** Services that were made by another one of these: their tasks begin. */
@@ -259,30 +257,38 @@ export class LocalSwarm implements Swarm {
   }
 
   #run({ name, server, spec }: ServiceDesired): Task {
-    const { root, program, mounts, environmentOf } = this.#options;
+    const { root, program, network, mounts, environmentOf } = this.#options;
     this.#tasks += 1;
     const id = `task${this.#tasks}`;
-    const folder = this.#folder(join('tasks', id));
-    const secrets = join(folder, 'secrets');
-    cpSync(join(root, 'secrets'), secrets, { recursive: true });
-    const { Env: variables } = spec.TaskTemplate.ContainerSpec as { Env: readonly string[] };
+    const secrets = this.#folder(join('tasks', id, 'secrets'));
+    const { Env: variables, Secrets: references } = spec.TaskTemplate.ContainerSpec as {
+      Env: readonly string[];
+      Secrets: readonly SecretReference[];
+    };
+    for (const { SecretName: secret, File: file } of references) {
+      writeFileSync(join(secrets, file.Name), secretValue(secret, file.Name));
+    }
+    const volumes = volumesOf({ name, server, spec });
     const run = this.#folder(join('tasks', id, 'run'));
     rmSync(this.runFolder(server), { force: true });
     symlinkSync(run, this.runFolder(server));
     const container = new Container({
       program,
-      hosts: join(root, 'hosts'),
+      hosts: network.hosts,
+      readOnly: volumes.filter((each) => each.ReadOnly === true).map((each) => each.Target),
       log: join(root, 'logs', server),
       environment: {
         ...Object.fromEntries(variables.map((line) => variable(line, id))),
         ...environmentOf(server),
+        PGSWARM_LIFE_ADDRESS: network.assign(server),
       },
       mounts: {
         ...mounts,
+        '/run/addresses': network.folder,
         '/run/secrets': secrets,
         '/run/pgswarm': run,
         ...Object.fromEntries(
-          volumesOf({ name, server, spec }).map(({ Source: source, Target: target }) => [
+          volumes.map(({ Source: source, Target: target }) => [
             target,
             this.#folder(join('volumes', source)),
           ]),

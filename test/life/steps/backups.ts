@@ -1,6 +1,6 @@
 /** Backups of every method, and restores on a copy, which leave the cluster alone. */
 import { type Random } from '../../sim/kernel/random';
-import { Difference, type Life } from '../life';
+import { Difference, WAIT, type Life } from '../life';
 import { differences } from '../model/contents';
 import { CLUSTER } from '../place/place';
 import { readContents } from '../place/read';
@@ -18,11 +18,11 @@ const METHODS: readonly (readonly string[])[] = [
 async function backup(life: Life, random: Random): Promise<void> {
   const method = random.pick(METHODS);
   const on = random.chance(0.5) ? ['--server', random.pick(life.wanted.servers)] : [];
-  await life.type('backup', CLUSTER, ...method, ...on, '--wait', '120');
+  await life.type('backup', CLUSTER, ...method, ...on, ...WAIT);
 }
 
 async function drill(life: Life): Promise<void> {
-  await life.type('drill', CLUSTER, '--wait', '120');
+  await life.type('drill', CLUSTER, ...WAIT);
 }
 
 /** The copy has what there was at the point; it is thrown away again. */
@@ -31,7 +31,7 @@ async function preview(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.wanted.servers);
   await untilCopied(life, server);
   const options = ['--preview', ...wayTo(point, random), '--server', server];
-  await life.type('restore', CLUSTER, ...options, '--wait', '120');
+  await life.type('restore', CLUSTER, ...options, ...WAIT);
   const socket = life.place.previewOn(server);
   if (socket === null) throw new Difference(`there is no preview on ${server}`);
   const found = await readContents(life.place.sessions, socket);

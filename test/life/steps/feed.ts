@@ -3,14 +3,16 @@
  * a subscriber has confirmed: it must have been confirmed by the cluster itself, not by a copy of it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { type Random } from '../../sim/kernel/random';
-import { Difference, type Life } from '../life';
+import { DECLARED, Difference, type Life } from '../life';
 import { FEED } from '../model/model';
 import { COLUMNS, newRows } from '../model/writes';
 import { OUTSIDE } from '../place/outside';
+import { PUBLISHER_PASSWORD } from '../place/secrets';
 import { type Verb } from './verb';
 
-const ARRIVES_WITHIN_MS = 30_000;
+const ARRIVES_WITHIN_MS = 60_000;
 const LOOK_EVERY_MS = 50;
 
 const SUBSCRIBE = `create subscription ${FEED} connection 'host=${OUTSIDE} user=postgres dbname=postgres'
@@ -20,6 +22,8 @@ const SUBSCRIBE = `create subscription ${FEED} connection 'host=${OUTSIDE} user=
 export async function beginFeed(life: Life): Promise<void> {
   await outside(life, `create table ${FEED} (${COLUMNS})`);
   await outside(life, `create publication ${FEED} for table ${FEED}`);
+  await outside(life, `alter role postgres password '${PUBLISHER_PASSWORD}'`);
+  await life.sql(DECLARED.database, `create table ${FEED} (${COLUMNS})`);
   await life.sql('app', `create table ${FEED} (${COLUMNS})`);
   await life.sql('app', SUBSCRIBE);
 }
@@ -34,18 +38,31 @@ async function publish(life: Life, random: Random): Promise<void> {
 
 /** What was published has arrived, whatever has happened to the subscriber meanwhile. */
 export async function untilFed(life: Life): Promise<void> {
+  await untilArrived(life, 'app');
+  const { contents, published } = life.model;
+  const copy = contents[DECLARED.database]?.tables[FEED];
+  if (copy !== undefined && !isDeepStrictEqual(copy.rows, published)) await untilDeclaredFed(life);
+}
+
+/** The declared subscription commits asynchronously, so its rows are visible before they are flushed. */
+export async function untilDeclaredFed(life: Life): Promise<void> {
+  await untilArrived(life, DECLARED.database);
+  await life.sql('postgres', "select pg_logical_emit_message(false, 'life', '', flush => true)");
+}
+
+async function untilArrived(life: Life, database: string): Promise<void> {
   const wanted = Object.keys(life.model.published).length;
   const sinceMs = performance.now();
   for (;;) {
     const [row] = await life.place.sessions.query(
       life.primary,
-      'app',
+      database,
       `select count(*)::int as count from ${FEED}`,
     );
     if (row?.['count'] === wanted) return;
     if (performance.now() - sinceMs > ARRIVES_WITHIN_MS) {
       throw new Difference(
-        `the subscription has ${String(row?.['count'])} rows of ${wanted}: the publisher does not send the others again`,
+        `the subscription in ${database} has ${String(row?.['count'])} rows of ${wanted}: the publisher does not send the others again`,
       );
     }
     await pause(LOOK_EVERY_MS);
@@ -62,15 +79,16 @@ export async function subscribeAnew(life: Life): Promise<void> {
   ]) {
     await life.sql('app', text);
   }
-  await outside(life, `select pg_terminate_backend(active_pid, 5000) from pg_replication_slots`);
-  await outside(life, `select pg_drop_replication_slot(slot_name) from pg_replication_slots`);
+  const slot = `pg_replication_slots where slot_name = '${FEED}'`;
+  await outside(life, `select pg_terminate_backend(active_pid, 5000) from ${slot}`);
+  await outside(life, `select pg_drop_replication_slot(slot_name) from ${slot}`);
   await life.sql('app', SUBSCRIBE);
 }
 
 async function outside(life: Life, text: string): Promise<void> {
   const { place } = life;
   life.say(`outside: ${text}`);
-  await place.sessions.query(place.outside.socket, 'postgres', text);
+  await place.sessions.query(place.outside!.socket, 'postgres', text);
 }
 
 export const FEEDING: Readonly<Record<string, Verb>> = {

@@ -1,7 +1,7 @@
 /** Back to a remembered moment, in place. */
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
-import { type Life } from '../life';
+import { WAIT, type Life } from '../life';
 import { accepted, restoredTo, undone, type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
 import { subscribeAnew } from './feed';
@@ -42,7 +42,7 @@ async function restore(life: Life, random: Random): Promise<void> {
   const way = wayTo(point, random);
   if (life.model.restored === null) await untilCopied(life, life.primary);
   await life.place.sessions.close();
-  await life.type('restore', CLUSTER, ...way, '--yes', '--wait', '120');
+  await life.type('restore', CLUSTER, ...way, '--yes', ...WAIT);
   // Its transaction comes before its name, which is then on the timeline that is left.
   const isNamed = point.isNamed && way[0] !== '--xid';
   life.model = restoredTo(life.model, { ...point, isNamed }, way[0] === '--time');
@@ -58,7 +58,7 @@ export const RESTORING: Readonly<Record<string, Verb>> = {
     act: async (life) => {
       if (life.model.restored === null) return;
       await life.place.sessions.close();
-      await life.type('restore', CLUSTER, '--undo', '--yes', '--wait', '120');
+      await life.type('restore', CLUSTER, '--undo', '--yes', ...WAIT);
       life.model = undone(life.model);
     },
   },
@@ -67,7 +67,7 @@ export const RESTORING: Readonly<Record<string, Verb>> = {
     act: async (life) => {
       if (life.model.restored === null) return;
       await life.place.sessions.close();
-      await life.type('restore', CLUSTER, '--accept', '--yes', '--wait', '120');
+      await life.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
       life.model = accepted(life.model);
       await subscribeAnew(life);
     },

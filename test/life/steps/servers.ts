@@ -1,7 +1,7 @@
 /** What happens to servers: crashes, restarts, and another primary. */
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
-import { type Life } from '../life';
+import { WAIT, type Life, type Wanted } from '../life';
 import { CLUSTER, SERVERS } from '../place/place';
 import { ordinarily, type Verb } from './verb';
 import { WRITING } from './writes';
@@ -40,14 +40,14 @@ async function replace(life: Life, random: Random): Promise<void> {
 async function restart(life: Life, random: Random): Promise<void> {
   const all = random.chance(0.3);
   await life.place.sessions.close();
-  await life.type('restart', CLUSTER, ...(all ? [] : [anyServer(life, random)]), '--wait', '120');
+  await life.type('restart', CLUSTER, ...(all ? [] : [anyServer(life, random)]), ...WAIT);
 }
 
 async function switchover(life: Life, random: Random): Promise<void> {
   const target = random.pick(life.standbys);
   await life.place.sessions.close();
   if (target === life.wanted.primary) {
-    await life.type('promote', CLUSTER, target, '--yes', '--wait', '120');
+    await life.type('promote', CLUSTER, target, '--yes', ...WAIT);
   } else {
     await life.apply({ primary: target });
   }
@@ -120,6 +120,27 @@ async function configure(life: Life, random: Random): Promise<void> {
   await life.apply({ parameters: { ...life.wanted.parameters, [name]: value } });
 }
 
+/** Applies a change that replaces every container, with a switchover there and back. */
+export async function rollOut(life: Life, changes: Partial<Wanted>): Promise<void> {
+  const containers = life.wanted.servers.map((server) => life.place.swarm.container(server));
+  await life.place.sessions.close();
+  await life.apply(changes);
+  await life.until('every container to be replaced', () =>
+    containers.every(({ isRunning }) => !isRunning),
+  );
+}
+
+/** Deletes the cluster but not its volumes, and applies the same file again. */
+async function recreate(life: Life): Promise<void> {
+  const { place, primary, wanted } = life;
+  const containers = wanted.servers.map((server) => place.swarm.container(server));
+  await place.sessions.close();
+  await life.type('delete', CLUSTER, '--yes');
+  await Promise.all(containers.map(({ ended }) => ended));
+  life.model = { ...life.model, login: 'unknown' };
+  await life.apply({ primary });
+}
+
 export const SERVING: Readonly<Record<string, Verb>> = {
   switchover: { weight: ordinarily(3), act: switchover },
   crash: { weight: () => 2, act: crash },
@@ -130,5 +151,10 @@ export const SERVING: Readonly<Record<string, Verb>> = {
   renew: { weight: ordinarily(1), act: renew },
   lose: { weight: ordinarily(1), act: lose },
   scale: { weight: ordinarily(1), act: scale },
+  roll: {
+    weight: ordinarily(1),
+    act: (life) => rollOut(life, { openFiles: (life.wanted.openFiles ?? 65_536) + 1 }),
+  },
+  recreate: { weight: ordinarily(1), act: recreate },
   configure: { weight: ordinarily(1), act: configure },
 };

@@ -2,7 +2,10 @@
 import { type Random } from '../../sim/kernel/random';
 import { type Model } from '../model/model';
 import { BACKING } from './backups';
+import { FAILOVERS } from './failovers';
 import { FEEDING } from './feed';
+import { OFF_SITE } from './off-site';
+import { PASSWORDS } from './passwords';
 import { RESTORING } from './restores';
 import { SERVING } from './servers';
 import { type Verb } from './verb';
@@ -14,6 +17,9 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...BACKING,
   ...RESTORING,
   ...FEEDING,
+  ...FAILOVERS,
+  ...OFF_SITE,
+  ...PASSWORDS,
 };
 
 /** Written as `restore.4711`. */

@@ -11,6 +11,7 @@ import {
   WRITES,
   type WriteName,
 } from '../model/writes';
+import { withMark } from '../model/marks';
 import { heldBy, rememberedPoint } from '../model/model';
 import { ordinarily, type Verb } from './verb';
 
@@ -41,17 +42,7 @@ export async function remember(life: Life): Promise<void> {
     `select pg_create_restore_point('${name}')::text as lsn,
        to_char(clock_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"') as time`,
   );
-  const marks = model.contents['app']!.tables[MARKS]!;
-  const contents = {
-    ...model.contents,
-    app: {
-      ...model.contents['app']!,
-      tables: {
-        ...model.contents['app']!.tables,
-        [MARKS]: { ...marks, rows: { ...marks.rows, [fresh]: name } },
-      },
-    },
-  };
+  const contents = withMark(model.contents, fresh, name);
   life.model = rememberedPoint(
     { ...model, fresh, contents },
     {

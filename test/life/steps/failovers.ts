@@ -1,0 +1,49 @@
+/** The primary's node fails right after a commit. "Nothing lost" must then be true. */
+import { claimsWritable } from '../checks/writable';
+import { Difference, type Life } from '../life';
+import { hasMark } from '../model/marks';
+import { readContents } from '../place/read';
+import { mark } from './marks';
+import { ordinarily, type Verb } from './verb';
+
+async function failover(life: Life, { isLagging }: { readonly isLagging: boolean }): Promise<void> {
+  const { place, primary } = life;
+  if (isLagging) await suspendWalSenders(life);
+  const last = await mark(life);
+  life.say(`the node of ${primary} fails`);
+  const restart = await place.swarm.takeDown(primary);
+  await place.sessions.close();
+  await life.until(
+    'a failover',
+    (status) =>
+      status.primary !== primary && status.lastChange?.from === primary && claimsWritable(status),
+  );
+  const isLost = !hasMark(await readContents(place.sessions, life.primary), last.key);
+  if (isLost) life.model = { ...life.model, contents: last.before };
+  await mark(life);
+  if (isLost) await checkLossReported(life);
+  restart();
+  await life.until(`${primary} to rejoin`, ({ servers }) =>
+    servers.every(({ role, streaming }) => role === 'primary' || streaming),
+  );
+  if (isLost) await checkLossReported(life);
+}
+
+async function suspendWalSenders(life: Life): Promise<void> {
+  const rows = await life.sql('postgres', 'select pid from pg_stat_replication');
+  const pids = rows.map(({ pid }) => String(pid)).join(' ');
+  await life.place.swarm.container(life.primary).run('sh', '-c', `kill -STOP ${pids}`);
+}
+
+async function checkLossReported(life: Life): Promise<void> {
+  const text = await life.statusText();
+  const { term, losses } = life.place.status()!;
+  const isListed = losses.some((loss) => loss.term === term - 1 && loss.isUnacknowledged !== true);
+  if (isListed && !/^last change:.*nothing lost/m.test(text)) return;
+  throw new Difference(`the status does not report the loss of an acknowledged commit:\n${text}`);
+}
+
+export const FAILOVERS: Readonly<Record<string, Verb>> = {
+  failover: { weight: ordinarily(1), act: (life) => failover(life, { isLagging: false }) },
+  'lossy-failover': { weight: ordinarily(1), act: (life) => failover(life, { isLagging: true }) },
+};
