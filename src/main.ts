@@ -1,17 +1,17 @@
 #!/usr/bin/env node
-/** The four entry points in one program. Each loads only what it needs: memory and time count. */
+/** Dispatches to the four entry points, loaded on demand to save memory and startup time. */
 import type * as Cli from './cli/main';
 import { messageOf } from './core/errors';
 import type * as Endpoint from './endpoint/main';
 import type * as InstanceManager from './instance/main';
 import type * as Operator from './operator/main';
 
-// `pg` asks for it, and without it loads all of Node's HTTP client to find out where it runs.
+// `pg` uses `navigator` to detect its runtime. Its fallback loads Node's entire HTTP client.
 if (!('navigator' in globalThis)) {
   Object.assign(globalThis, { navigator: { userAgent: 'Node.js' } });
 }
 
-/* eslint-disable @typescript-eslint/no-require-imports -- loaded when it is wanted, not before */
+/* eslint-disable @typescript-eslint/no-require-imports -- entry points are loaded on demand */
 async function main(argv: readonly string[]): Promise<number> {
   switch (argv[0] ?? '') {
     case 'operator':

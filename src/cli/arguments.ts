@@ -1,4 +1,4 @@
-/** Options that several commands have, and how what is typed after one becomes a value. */
+/** Options shared by several commands, and parsers for option values. */
 import { InvalidArgumentError, Option } from 'commander';
 import { parseDuration, parseSize, type Parsed } from '../core/spec/quantities';
 import { type Since } from './commands/events';
@@ -26,7 +26,10 @@ export function count(text: string): number {
   throw new InvalidArgumentError('It is not a whole number.');
 }
 
-/** An instant needs its zone: this machine's may differ from that of the servers. */
+/**
+ * Parses a duration or a timestamp. A timestamp must include its time zone, because the local zone
+ * may differ from the servers'.
+ */
 export function since(text: string): Since {
   const ago = parseDuration(text);
   if (ago.kind === 'value') return { agoMs: ago.value };
@@ -45,7 +48,7 @@ function valueOf(parsed: Parsed): number {
   throw new InvalidArgumentError(`${parsed.message}: ${parsed.hint}.`);
 }
 
-/** `300`, or `5m` as everywhere else. */
+/** Parses a number of seconds (`300`) or a duration with a unit (`5m`). */
 export function seconds(text: string): number {
   const value = /^\d+$/.test(text) ? count(text) : Math.ceil(duration(text) / 1000);
   if (value > 0) return value;

@@ -1,15 +1,15 @@
-/** The time that a command spends waiting. */
+/** The clock that commands use for polling and timeouts. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
 import { ignoreAbort } from '../adapters/abort';
 
 export interface CliClock {
   monotonicMs(): number;
-  /** Waits; false when Ctrl-C ended the wait. */
+  /** Sleeps for `ms`. Returns false if interrupted by Ctrl-C. */
   pause(ms: number): Promise<boolean>;
 }
 
-/** The real one; `signal` is aborted by Ctrl-C. */
+/** Creates the real clock. Ctrl-C aborts `signal`. */
 export const createClock = (signal: AbortSignal): CliClock => ({
   monotonicMs: () => performance.now(),
   pause: async (ms) => {

@@ -1,7 +1,7 @@
 /**
- * What is known of a cluster: the records from the store, its objects from Swarm, and what the
- * operator's leader has heard from the instances. From these the CLI decides by the same rules as
- * the operator, so that what it foretells and what is done cannot differ.
+ * Loads a cluster's records from the store, its objects from Swarm, and its instance reports from
+ * the leading operator. The CLI evaluates the same rules as the operator on this data, so that its
+ * predictions match the operator's decisions.
  */
 import { performance } from 'node:perf_hooks';
 import { randomUUID } from 'node:crypto';
@@ -20,24 +20,24 @@ import { type Store, type StoredRecord } from '../core/ports';
 import { refusal } from './exit';
 import { type CliPorts, type SwarmAccess } from './ports';
 
-/** All that is needed to know a cluster. */
+/** The ports needed to load a cluster. */
 type Ways = Pick<CliPorts, 'connect' | 'now'>;
 
 export interface Known {
   readonly situation: Situation;
   readonly view: View;
   readonly status: Status;
-  /** Why nothing is known of the servers; null when the operator has answered. */
+  /** Why the operator could not be queried for reports, or null if it responded. */
   readonly silence: string | null;
 }
 
-/** Of every cluster there is, sorted. */
+/** Returns the names of all clusters, sorted. */
 export async function clusterNames(store: Store): Promise<readonly string[]> {
   const records = await store.list();
   return records.flatMap(({ name }) => /^pgswarm\.([^.]+)\.spec$/.exec(name)?.[1] ?? []);
 }
 
-/** The cluster's spec as it is in force; refuses with the names that there are. */
+/** Reads the current spec. If the cluster does not exist, the error lists those that do. */
 export async function readSpec(store: Store, cluster: string): Promise<StoredRecord<SpecRecord>> {
   const record = await store.read<SpecRecord>(specRecordName(cluster));
   if (record !== null) return record;
@@ -51,7 +51,10 @@ export async function readSpec(store: Store, cluster: string): Promise<StoredRec
   throw refusal('UnknownCluster', `There is no cluster ${cluster}.${question} ${advice}`);
 }
 
-/** The cluster's record, whichever version has written it; null until an operator has made it. */
+/**
+ * Reads the state record, which any version may have written. Returns null until an operator has
+ * created it.
+ */
 export async function readState(
   store: Store,
   cluster: string,
@@ -60,14 +63,14 @@ export async function readState(
   return record;
 }
 
-/** All that is known of a cluster that is in the store. */
+/** Loads a cluster using its stored spec. */
 export async function loadCluster(ports: Ways, cluster: string): Promise<Known> {
   const access = ports.connect();
   const { value: record } = await readSpec(access.store, cluster);
   return loadSituation(ports, record);
 }
 
-/** All that is known of a cluster, under a spec that need not be in force yet. */
+/** Loads a cluster using the given spec, which need not have been applied yet. */
 export async function loadSituation(ports: Ways, record: SpecRecord): Promise<Known> {
   const access = ports.connect();
   const { cluster } = record.spec;
@@ -96,7 +99,7 @@ export async function loadSituation(ports: Ways, record: SpecRecord): Promise<Kn
   return { situation, view, status, silence: heard.silence };
 }
 
-/** What an operator of an earlier version does not tell. */
+/** Defaults for status fields that older operators omit. */
 const ADDED: Partial<Status> = { givenUp: [] };
 
 interface Heard {
@@ -104,7 +107,10 @@ interface Heard {
   readonly silence: string | null;
 }
 
-/** That no operator answers is a fact to show, not a reason to show nothing. */
+/**
+ * Queries the leading operator. A failure is returned rather than thrown, so that the command can
+ * still show the data from the store and Swarm.
+ */
 async function hear({ operator }: SwarmAccess, cluster: string): Promise<Heard> {
   try {
     return { answer: await operator.cluster(cluster), silence: null };
@@ -114,7 +120,7 @@ async function hear({ operator }: SwarmAccess, cluster: string): Promise<Heard> 
   }
 }
 
-/** The leader's clock is not ours: its times are moved by what the clocks differ. */
+/** Converts the times in the leading operator's observation to the local monotonic clock. */
 export function observationOf(
   swarm: SwarmSeen,
   answer: ClusterAnswer | null,
@@ -133,7 +139,7 @@ export function observationOf(
     reports: Object.fromEntries(
       Object.entries(observation.reports).map(([server, { report, seenAtMs }]) => [
         server,
-        // Never in the future, not even by a rounding error.
+        // Clamp the time so that a rounding error cannot place it in the future.
         { report, seenAtMs: Math.min(shift(seenAtMs), nowMs) },
       ]),
     ),
@@ -172,7 +178,7 @@ const NOTHING_HEARD = {
   volumesRemoved: [],
 };
 
-/** An operator of an earlier version does not tell: what its key gives is seen in the names of the secrets. */
+/** Extracts the key fingerprints from the secret names, because older operators omit them. */
 function fingerprintsOf(cluster: string, { secrets }: SwarmSeen): Situation['fingerprints'] {
   const of = (purpose: KeyPurpose): string => {
     const start = `pgswarm.${cluster}.${purpose}.`;

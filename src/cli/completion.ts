@@ -1,10 +1,10 @@
 /**
- * What may come next on a command line. The shells' scripts only ask; the answer comes from the program
- * that parses the commands, so that it knows every option, and from the Swarm, for names.
+ * Shell completion. The shell scripts delegate to `pgswarm __complete`, which takes commands and
+ * options from the argument parser and looks up names in the Swarm.
  */
 import { type Argument, type Command, type Option } from 'commander';
 
-/** Names that only the Swarm knows. */
+/** Name lookups that require access to the Swarm. */
 export interface Names {
   readonly clusters: () => Promise<readonly string[]>;
   readonly servers: (cluster: string) => Promise<readonly string[]>;
@@ -18,10 +18,10 @@ export interface Candidate {
 
 export type Completion =
   | { readonly kind: 'candidates'; readonly candidates: readonly Candidate[] }
-  /** The shell knows best. */
+  /** Use the shell's own file name completion. */
   | { readonly kind: 'files' };
 
-/** `words` follow the program's name; the last one is being written. */
+/** `words` are the arguments after the program name. The last is the one being completed. */
 export async function complete(
   program: Command,
   words: readonly string[],
@@ -43,7 +43,7 @@ async function possible(
   const [name, ...rest] = before;
   if (name === undefined) return program.commands.flatMap(asCandidate);
   const command = program.commands.find((each) => each.name() === name);
-  // What comes after -- is somebody else's.
+  // Arguments after `--` belong to another program.
   if (command === undefined || rest.includes('--')) return [];
   const awaited = optionAwaiting(command, rest.at(-1));
   const given = positionals(command, rest);
@@ -61,7 +61,7 @@ const optionCandidate = ({ long, short, description }: Option): Candidate => ({
   about: description,
 });
 
-/** The option that `word` is, when its value comes next. */
+/** Returns the option named by `word`, if that option takes a value. */
 function optionAwaiting({ options }: Command, word: string | undefined): Option | undefined {
   const option = options.find(
     ({ long, short }) => word !== undefined && (word === long || word === short),
@@ -109,11 +109,11 @@ async function argumentValues(
   return argument.name() === 'SERVER' ? plain(await names.servers(given.at(-1) ?? '')) : [];
 }
 
-// ── the shells ───────────────────────────────────────────────────────────────────────────────
+// ── shell scripts ────────────────────────────────────────────────────────────────────────────
 
 export type Shell = 'bash' | 'zsh' | 'fish';
 
-/** For the scripts: one candidate a line, a tab before what it is about. */
+/** Formats the result for the scripts: one candidate per line, then a tab and its description. */
 export const completionText = (completion: Completion): string =>
   completion.kind === 'files'
     ? ':files'

@@ -1,8 +1,8 @@
-/** Asks before something that cannot be undone. */
+/** Confirmation prompt for irreversible actions. */
 import { refusal } from './exit';
 import { type CliPorts } from './ports';
 
-/** Goes on only when `word` is typed; without a terminal nobody can be asked, and `--yes` is needed. */
+/** Throws unless the user types `word`. Without a terminal, the command requires `--yes`. */
 export async function confirm(
   { output }: CliPorts,
   { warning, word }: { readonly warning: string; readonly word: string },

@@ -1,4 +1,4 @@
-/** Files that the user names: read, checked, and their findings shown. */
+/** Reads and validates cluster files, and prints the findings. */
 import { type OtherCluster } from '../core/spec/others';
 import { type Around } from '../core/spec/free-subnet';
 import { formatFindings, type Finding } from '../core/spec/findings';
@@ -7,9 +7,9 @@ import { readDocument, readStandardInput, validate } from '../adapters/files/doc
 import { type Output } from './text/output';
 
 export interface Checked {
-  /** As the user named it. */
+  /** The path as given on the command line. */
   readonly file: string;
-  /** null exactly when one of the findings is an error. */
+  /** Null if and only if one of the findings is an error. */
   readonly spec: Spec | null;
   readonly document: unknown;
   readonly findings: readonly Finding[];
@@ -22,7 +22,6 @@ export function checkFile(file: string, others: readonly OtherCluster[], around?
   return { file, ...validate(document, others, around) };
 }
 
-/** Shows everything that was found, or nothing. */
 export function showFindings(output: Output, { file, findings }: Checked): void {
   if (findings.length === 0) return;
   output.note(`${file}:`);

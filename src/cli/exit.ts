@@ -8,6 +8,6 @@ export const WRONG_USAGE = 2;
 
 export type ExitCode = typeof DONE | typeof FAILED | typeof WRONG_USAGE;
 
-/** What ends a command with one sentence on standard error. */
+/** Creates an error that fails the command and prints `sentence` to standard error. */
 export const refusal = (code: string, sentence: string): OperatingError =>
   new OperatingError('refused', code, sentence);

@@ -1,4 +1,4 @@
-/** What comes first: a look at the Swarm, and the commands that read a cluster's file. */
+/** Defines `doctor` and the commands that read cluster files. */
 import { type Command } from 'commander';
 import { collect, count, format, seconds } from './arguments';
 import { describe } from './text/describe';
@@ -50,7 +50,7 @@ const aboutFiles = (name: 'validate' | 'plan' | 'apply'): Command =>
     .argument('[FILES...]', 'the same as with --file')
     .option('-f, --file <FILE>', 'the file, - for standard input; can be repeated', collect);
 
-/** One at least. */
+/** Combines the `--file` options and positional files. At least one file is required. */
 function filesOf(
   files: readonly string[],
   { file = [] }: { readonly file?: readonly string[] },

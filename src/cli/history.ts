@@ -1,4 +1,4 @@
-/** A cluster's timeline, as far as anybody can be asked. */
+/** Loads a cluster's event history from all reachable sources. */
 import { messageOf, OperatingError } from '../core/errors';
 import { mergedHistory, type HistoryEntry } from '../core/history';
 import { readState } from './cluster';
@@ -6,11 +6,14 @@ import { type CliPorts } from './ports';
 
 export interface Told {
   readonly entries: readonly HistoryEntry[];
-  /** Why the operators' volumes were not asked; null when they were. */
+  /** Why the history on the operators' volumes could not be read, or null on success. */
   readonly silence: string | null;
 }
 
-/** The store has the newest of it, also while no operator answers. `since` is ISO 8601. */
+/**
+ * Merges the operators' history with the recent events in the state record, which are available
+ * even if no operator responds. `since` is an ISO 8601 timestamp.
+ */
 export async function historyOf(
   { connect }: CliPorts,
   cluster: string,

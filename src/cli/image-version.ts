@@ -1,12 +1,13 @@
-/** Data of one major version of PostgreSQL is of no use to the programs of another. */
+/** Checks images, because a data directory works with only one PostgreSQL major version. */
 import { postgresIn } from '../core/building/base';
 import { type Spec } from '../core/spec/spec';
 import { refusal } from './exit';
 import { type CliPorts } from './ports';
 
 /**
- * Refuses an image with another PostgreSQL than the cluster's. What this Docker does not have is not known
- * here: then the first server that runs it says so, and no other is touched.
+ * Refuses an image whose PostgreSQL major version differs from the cluster's. An image that this
+ * Docker daemon does not have cannot be checked. In that case, the first server to run it reports
+ * any mismatch and the rollout stops.
  */
 export async function requireItsPostgres(
   { connect, signal }: CliPorts,

@@ -1,4 +1,4 @@
-/** The commands for the operators themselves. */
+/** Defines the commands that install and maintain the operators. */
 import { Argument, type Command, Option } from 'commander';
 import { count, names, port, portOrOff, seconds } from './arguments';
 import { describe } from './text/describe';
@@ -62,7 +62,7 @@ export const installationCommands = (ports: CliPorts, finished: Finished): reado
     }),
 ];
 
-/** What is left out stays as it is. */
+/** Adds the installation options. An omitted option keeps its current value. */
 const withChoices = (install: Command): Command =>
   install
     .option('--image <NAME>', 'the image; default: the one that pgswarm image build creates')

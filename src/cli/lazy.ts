@@ -1,8 +1,8 @@
 /**
- * Loads a command's implementation when it is called: most of the time that `pgswarm status` takes
- * before it does anything is for modules that it does not need.
+ * Loads each command's implementation on demand. Otherwise a command such as `pgswarm status` would
+ * spend most of its startup time loading modules that it does not use.
  */
-/* eslint-disable @typescript-eslint/no-require-imports -- in CommonJS `import()` wants file endings, and those of src and dist differ */
+/* eslint-disable @typescript-eslint/no-require-imports -- in CommonJS `import()` requires file extensions, which differ between src and dist */
 import type * as Apply from './commands/apply';
 import type * as Archive from './commands/archive';
 import type * as Backup from './commands/backup';
@@ -75,6 +75,6 @@ export const lazy = {
   why: (): typeof Why => require('./commands/why') as typeof Why,
 };
 
-/** Docker's client is the largest of all. */
+/** Loads the Docker client, the largest of these modules, on first use. */
 export const openSwarm = (): SwarmAccess =>
   (require('./operator/swarm-access') as typeof Access).openSwarm();

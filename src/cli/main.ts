@@ -1,4 +1,4 @@
-/** The command line: reads the arguments, runs one command, and turns what went wrong into a sentence. */
+/** CLI entry point: parses the arguments, runs one command and prints any error. */
 import { userInfo } from 'node:os';
 import { CommanderError } from 'commander';
 import { messageOf } from '../core/errors';
@@ -9,7 +9,7 @@ import { standardOutput } from './text/output';
 import { type CliPorts, type SwarmAccess } from './ports';
 import { buildProgram } from './program';
 
-/** What people type who know other programs. */
+/** Aliases for command names that users know from other tools. */
 const SYNONYMS: Readonly<Record<string, string>> = {
   list: 'status',
   ls: 'status',
@@ -18,7 +18,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   switchover: 'promote',
 };
 
-/** Runs one command; `argv` is what comes after the program's name. Gives the exit code. */
+/** Runs one command and returns its exit code. `argv` excludes the program name. */
 export async function runCli(argv: readonly string[], ports = realPorts()): Promise<number> {
   let code: number = DONE;
   const program = buildProgram(ports, (result) => {
@@ -58,7 +58,10 @@ function realPorts(): CliPorts {
   };
 }
 
-/** Whoever has become root by `sudo` is meant; a user without an entry has only a number. */
+/**
+ * Returns the name of the invoking user, even under `sudo`. `userInfo` throws if the UID has no
+ * passwd entry.
+ */
 function userName(): string {
   try {
     return process.env['SUDO_USER'] ?? userInfo().username;
@@ -67,9 +70,9 @@ function userName(): string {
   }
 }
 
-/** A command that waits leaves at once on Ctrl-C; one that is busy is not waited for long. */
+/** Grace period for a busy command after Ctrl-C. A sleeping command exits immediately. */
 const LEAVE_TIMEOUT_MS = 1_000;
-/** As shells say of a program that was interrupted. */
+/** The conventional shell exit code for SIGINT. */
 const INTERRUPTED = 130;
 
 function interruption(): AbortSignal {

@@ -1,4 +1,4 @@
-/** What the commands may touch. All of it is given to them, so that tests give something else. */
+/** The external dependencies of the commands, injected so that tests can replace them. */
 import { type Recording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
 import { type SwarmSeen } from '../core/observation';
@@ -14,38 +14,38 @@ import { type Output } from './text/output';
 
 export interface CliPorts {
   readonly output: Output;
-  /** Connects to the Swarm of this environment. Nothing is sent before a command asks. */
+  /** Returns a client for the Swarm that the environment selects. It connects on first use. */
   readonly connect: () => SwarmAccess;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
   readonly now: () => Date;
-  /** Who types, for people who ask later who it was. */
+  /** Name of the invoking user, recorded in the event history. */
   readonly user: string;
   readonly clock: CliClock;
 }
 
-/** A Swarm as its manager's Docker and the operator's leader show it. */
+/** Access to a Swarm through a manager's Docker daemon and the leading operator. */
 export interface SwarmAccess {
   readonly store: Store;
   readonly operator: OperatorClient;
-  /** The operators' own service. */
+  /** Manages the operator service. */
   installation(): Pick<Installation, keyof Installation>;
-  /** Of this Docker, or of the one at an address; `signal` ends whatever takes long. */
+  /** Manages images on this daemon, or on the one at `address`. `signal` aborts long operations. */
   images(signal: AbortSignal, address?: string): Images;
   observe(cluster: string): Promise<SwarmSeen>;
-  /** Image of the operator's service; null when there is no such service. */
+  /** Returns the image of the operator service, or null if the service does not exist. */
   operatorImage(): Promise<string | null>;
-  /** A service's log as Docker sends it, in frames. */
+  /** Returns a service's log as a multiplexed Docker stream (see `operator/frames.ts`). */
   serviceLog(service: string, options: LogOptions): Promise<NodeJS.ReadableStream>;
-  /** What Docker says of itself and of the cluster's services, as it says it: for a report. */
+  /** Collects raw Docker data on the daemon and the cluster's services for a support bundle. */
   facts(cluster: string): Promise<readonly Fact[]>;
-  /** The Swarm itself, with its nodes and everything else that runs there. */
+  /** Inspects the whole Swarm, including its nodes and unrelated services. */
   examine(): Promise<SwarmExamined>;
-  /** Refuses a name that is taken. */
+  /** Throws if a secret with this name already exists. */
   createSecret(name: string, value: string): Promise<void>;
-  /** Other people's services on a network; null: there is no such network. */
+  /** Lists the non-pgswarm services on a network. Returns null if the network does not exist. */
   attachedTo(network: string): Promise<readonly string[] | null>;
-  /** Runs a program in the operator's container on the node of this Docker. */
+  /** Runs a program in the operator's container on this daemon's node. */
   execute(execution: Execution): Promise<number>;
 }
 
@@ -56,29 +56,29 @@ export interface Fact {
 
 export interface LogOptions {
   readonly isFollowed: boolean;
-  /** Lines from the end. */
+  /** Number of lines to read from the end of the log. */
   readonly tail: number;
   readonly signal: AbortSignal;
 }
 
-/** The operator's leader, through whichever operator can be reached. */
+/** Requests to the leading operator, forwarded by the operator that the CLI connects to. */
 export interface OperatorClient {
   cluster(name: string): Promise<ClusterAnswer>;
-  /** ISO 8601; null: as far back as anybody knows. */
+  /** `since` is an ISO 8601 timestamp, or null for the entire retained history. */
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
-  /** What the leader has seen and decided lately. */
+  /** Returns the leading operator's recent observations and decisions. */
   recordings(name: string): Promise<readonly Recording[]>;
-  /** Of a role that the spec declares; without one, of the owner. */
+  /** Returns the credentials of a database role declared in the spec, by default the owner. */
   credentials(name: string, role?: string): Promise<Credentials>;
-  /** Of a superuser, for minutes; `by`: who asks. */
+  /** Creates a superuser login that expires within minutes. `by` is the requesting user. */
   superuser(name: string, by: string): Promise<Credentials>;
-  /** The certificate that clients trust, as PEM. */
+  /** Returns the CA certificate for clients, in PEM format. */
   authority(cluster: string): Promise<string>;
-  /** Id of the secret with another root key, which is made if there is none. */
+  /** Returns the ID of the secret with the next root key, creating the secret if necessary. */
   nextRootKey(): Promise<string>;
-  /** The leader's own; null: it is from before it could say. */
+  /** Returns the leading operator's version, or null if it is too old to report it. */
   version(): Promise<string | null>;
-  /** Where the web page is, and what opens it; refuses where it is not served. */
+  /** Returns the web page's port and access token. Throws if the page is disabled. */
   page(): Promise<PageAccess>;
 }
 
@@ -86,6 +86,6 @@ export interface Credentials {
   readonly owner: string;
   readonly database: string;
   readonly password: string;
-  /** A person has set another one, which pgswarm does not know; absent: an earlier operator. */
+  /** True if a user has set a password that pgswarm does not know. Older operators omit this. */
   readonly isChanged?: boolean;
 }

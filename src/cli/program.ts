@@ -1,4 +1,4 @@
-/** Every command with its arguments, options and examples; what they do is in `commands/`. */
+/** Defines the commands with their arguments and options. `commands/` implements them. */
 import { FORMS } from './text/connection-forms';
 import { Argument, Command, Option } from 'commander';
 import { count, duration, format, names, role, seconds, since, size } from './arguments';
@@ -34,7 +34,7 @@ import { type WhyOptions } from './commands/why';
 
 type Finished = (code: ExitCode) => void;
 
-/** The program; `finished` is told the exit code of the command that ran. */
+/** Builds the command-line parser. `finished` receives the exit code of the command that ran. */
 export function buildProgram(ports: CliPorts, finished: Finished): Command {
   const program = new Command('pgswarm')
     .description(
@@ -77,7 +77,7 @@ const ENVIRONMENT = `Environment:
 Exit codes: 0 done, 1 refused or failed (the reason is on standard error),
 2 wrong usage.`;
 
-/** Whatever follows -- is what the user has typed so far. */
+/** The hidden completion command. The words after `--` are the command line typed so far. */
 const completing = (ports: CliPorts, finished: Finished): Command =>
   new Command('__complete')
     .argument('[WORDS...]')
@@ -86,7 +86,7 @@ const completing = (ports: CliPorts, finished: Finished): Command =>
       finished(await lazy.complete().run(ports, command.parent, words));
     });
 
-// ── looking ──────────────────────────────────────────────────────────────────────────────────
+// ── inspection ───────────────────────────────────────────────────────────────────────────────
 
 function lookingCommands(ports: CliPorts, finished: Finished): Command[] {
   return [
@@ -168,7 +168,7 @@ function tellingCommands(ports: CliPorts, finished: Finished): Command[] {
   ];
 }
 
-// ── acting ───────────────────────────────────────────────────────────────────────────────────
+// ── actions ──────────────────────────────────────────────────────────────────────────────────
 
 function actingCommands(ports: CliPorts, finished: Finished): Command[] {
   return [

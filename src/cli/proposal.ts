@@ -1,4 +1,4 @@
-/** A file's spec beside the one that is in force: what `apply` would make of it. */
+/** Compares the spec in a file with the current spec to determine what `apply` would change. */
 import { statSync } from 'node:fs';
 import { sourceText } from '../core/history';
 import { isSameSpec } from '../core/spec/compare';
@@ -14,17 +14,20 @@ import { specChanges, type SpecChange } from './text/spec-changes';
 
 export interface Proposal {
   readonly outcome: 'created' | 'changed' | 'unchanged';
-  /** Generation that is in force; null for a new cluster. */
+  /** The current generation, or null for a new cluster. */
   readonly before: number | null;
   readonly changes: readonly SpecChange[];
   readonly consequences: readonly Consequence[];
-  /** The spec that is in force; null for a new cluster. */
+  /** The current spec, or null for a new cluster. */
   readonly present: Spec | null;
-  /** As it would be in the store. */
+  /** The spec record as it would be stored. */
   readonly record: SpecRecord;
 }
 
-/** Reads, checks and compares a file; null when it has errors, which have been shown then. */
+/**
+ * Validates a file and compares it with the current spec. Prints the findings, and returns null if
+ * any of them is an error.
+ */
 export async function propose(ports: CliPorts, file: string): Promise<Proposal | null> {
   const access = ports.connect();
   const { store } = access;
@@ -41,10 +44,10 @@ export async function propose(ports: CliPorts, file: string): Promise<Proposal |
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
 }
 
-/** Clocks of two machines may differ by so much. */
+/** Tolerated clock skew between machines. */
 const CLOCKS_DIFFER_MS = 2000;
 
-/** Somebody has applied another file since this one was saved. */
+/** Warns if the current spec was applied after this file was last saved. */
 function overtaken(file: string, { appliedAt, source }: SpecRecord): readonly Consequence[] {
   const saved = file === '-' ? undefined : statSync(file, { throwIfNoEntry: false })?.mtime;
   if (saved === undefined || saved.getTime() + CLOCKS_DIFFER_MS >= Date.parse(appliedAt)) return [];
@@ -96,7 +99,7 @@ export function changeLines(changes: readonly SpecChange[], paint: Paint): reado
   });
 }
 
-/** What the change brings with it, after a blank line; nothing when it brings nothing. */
+/** Formats the consequences of a change, if there are any, preceded by a blank line. */
 export function consequenceLines(
   consequences: readonly Consequence[],
   paint: Paint,

@@ -1,6 +1,6 @@
 /**
- * What a person asks for with a verb goes into the cluster's record, by compare-and-set, so that it
- * outlives operators; the leader is then woken to read it.
+ * Submits user requests. A request is written to the state record by compare-and-set, so that it
+ * survives operator restarts. The leading operator is then notified.
  */
 import { OperatingError } from '../core/errors';
 import { type Store } from '../core/ports';
@@ -11,11 +11,11 @@ import { refusal } from './exit';
 import { type CliPorts } from './ports';
 
 export interface Wish {
-  /** The verb; the cluster's history shows the wish under it. */
+  /** The command name, under which the request appears in the event history. */
   readonly verb: string;
-  /** For the history: who wants what. */
+  /** The event message, which describes the request and names the user. */
   readonly message: string;
-  /** The record with the wish in it, or the same record when there is nothing to write. */
+  /** Returns the state with the request added, or the same object if nothing needs writing. */
   readonly grant: (state: ClusterState) => ClusterState;
 }
 
@@ -25,10 +25,10 @@ export interface Granted {
   readonly after: ClusterState;
 }
 
-/** The leader writes the same record: nobody is unlucky this often in a row. */
+/** Writes can conflict with the leading operator's, but rarely this many times in a row. */
 const ATTEMPTS_MAX = 5;
 
-/** `grant` refuses by throwing, and is asked again when somebody else has written meanwhile. */
+/** Submits a request. `grant` throws to refuse it, and is called again after a write conflict. */
 export async function fileWish(ports: CliPorts, cluster: string, wish: Wish): Promise<Granted> {
   const { store } = ports.connect();
   const granted = await withoutRace(async () => {
@@ -48,14 +48,14 @@ export async function fileWish(ports: CliPorts, cluster: string, wish: Wish): Pr
   return granted;
 }
 
-/** The leader reads a cluster's records again when its spec is written. */
+/** Rewrites the spec unchanged, which makes the leading operator reload the cluster's records. */
 const wakeLeader = (store: Store, cluster: string): Promise<void> =>
   withoutRace(async () => {
     const spec = await readSpec(store, cluster);
     await store.update(spec, spec.value);
   });
 
-/** Reads and writes again as long as somebody else has written in between. */
+/** Retries a read-modify-write operation after compare-and-set conflicts. */
 async function withoutRace<T>(write: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {

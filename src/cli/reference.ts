@@ -1,4 +1,4 @@
-/** The reference of all commands, made from the program that parses them. */
+/** Generates the command reference from the command-line parser. */
 import { type Argument, type Command, type Option } from 'commander';
 import { COMMANDS } from './text/descriptions';
 import { refusal } from './exit';
@@ -6,7 +6,7 @@ import { plain } from './text/output';
 import { type CliPorts } from './ports';
 import { buildProgram } from './program';
 
-/** `docs/reference/cli.md`. */
+/** Returns the contents of `docs/reference/cli.md`. */
 export function renderCliReference(): string {
   const program = buildProgram(NOWHERE, () => undefined);
   const commands = program.commands.filter((command) => command.name() in COMMANDS);
@@ -69,8 +69,7 @@ function optionRow({
   return [`\`${flags}\``, `${description}${choices}${preset}`];
 }
 
-/** The reference does nothing and prints nothing. */
-/** For a program that is only looked at. */
+/** No-op ports, for building a parser that is inspected but never run. */
 export const NOWHERE: CliPorts = {
   output: {
     isTerminal: false,

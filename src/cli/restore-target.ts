@@ -1,10 +1,10 @@
-/** The point of a restore as options of a command. */
+/** Command-line options for the recovery target. */
 import { type Command } from 'commander';
 import { parseTarget, type RestoreTarget, type TargetDocument } from '../core/restore/target';
 import { refusal } from './exit';
 
 export interface TargetOptions extends Omit<TargetDocument, 'action'> {
-  /** Id of the backup to begin with. */
+  /** ID of the backup to restore from. */
   readonly backup?: string;
 }
 
@@ -21,9 +21,9 @@ export const withTargetOptions = (command: Command): Command =>
     .option('--backup <ID>', 'start from this backup');
 
 /**
- * The target, or a refusal with everything that is wrong with it. What is to be looked at is promoted:
- * paused at its point, it would hold the locks of whatever was under way there, on a table that was
- * about to be dropped above all.
+ * Parses the recovery target, or throws an error that lists all problems. The target action is
+ * always `promote`. A server paused at the target would keep the locks of transactions in progress
+ * at that point, notably on a table that was about to be dropped, and block inspection.
  */
 export function targetOf(options: TargetOptions): RestoreTarget {
   const { time, lsn, xid, name, immediate, latest, exclusive, timeline } = options;

@@ -1,10 +1,10 @@
-/** A server that the user has named. */
+/** Checks for a server named on the command line. */
 import { nearest } from '../core/spec/nearest';
 import { type ServerSpec, type Spec } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
 import { refusal } from './exit';
 
-/** Refuses a name that the cluster does not have, with those that it has. */
+/** Returns the named server. If it does not exist, the error lists the cluster's servers. */
 export function serverNamed({ cluster, servers }: Spec, name: string): ServerSpec {
   const server = servers.find((each) => each.name === name);
   if (server !== undefined) return server;
@@ -15,7 +15,7 @@ export function serverNamed({ cluster, servers }: Spec, name: string): ServerSpe
   throw refusal('UnknownServer', sentence);
 }
 
-/** Why no commit is acknowledged while this standby is away; null: the others do. */
+/** Explains why commits would block without this standby, or returns null if they would not. */
 export function whyCommitsWait(
   state: ClusterState,
   { replication: { synchronous }, servers }: Spec,

@@ -1,4 +1,4 @@
-/** Waits until a cluster is as somebody wants it, and tells what happens meanwhile. */
+/** Polls a cluster until it reaches a goal, and shows the progress. */
 import { messageOf, OperatingError } from '../core/errors';
 import { isServing, unmetRequirement, type Condition, type Status } from '../core/status';
 import { loadCluster, type Known } from './cluster';
@@ -9,28 +9,27 @@ import { createProgress } from './text/progress';
 export interface Goal {
   readonly cluster: string;
   readonly seconds: number;
-  /** Completes `after 60 s …`: `orders is not ready`. */
+  /** The start of the timeout message, for example `orders is not ready`. */
   readonly missed: string;
   readonly isReached: (known: Known) => boolean;
-  /** What no waiting ends; null while there is hope. */
+  /** Returns a problem that waiting cannot resolve, or null to keep waiting. */
   readonly refused: (known: Known) => Refused | null;
 }
 
 export type Refused = Pick<Condition, 'reason' | 'message'>;
 
-/** Time between two looks. */
 const LOOK_EVERY_MS = 500;
-/** What is refused now may be accepted in a moment: a standby that is only just behind. */
+/** Grace period for refusals that may be temporary, such as for a slightly lagging standby. */
 const REFUSAL_PATIENCE_MS = 10_000;
 
-/** What was known when it was reached; throws when it is refused, or not reached in time. */
+/** Returns the cluster as it was when the goal was reached. Throws on refusal or timeout. */
 export async function waitFor(ports: CliPorts, goal: Goal): Promise<Known> {
   const startedMs = ports.clock.monotonicMs();
   const show = createProgress(ports);
   for (;;) {
     const seen = await look(ports, goal.cluster);
     if (seen.known !== null && goal.isReached(seen.known)) return seen.known;
-    // The leader that says so has not read what is waited for yet.
+    // Do not show `steady`: the leading operator may not have read the request yet.
     if (seen.known?.status.decision.rule !== 'steady') show(seen.sentence);
     const refused = seen.known === null ? null : goal.refused(seen.known);
     if (refused !== null) throw refusal(refused.reason, `${goal.cluster}: ${refused.message}`);
@@ -45,12 +44,12 @@ export async function waitFor(ports: CliPorts, goal: Goal): Promise<Known> {
 }
 
 interface Seen {
-  /** null when nothing could be learnt at this moment. */
+  /** Null if the cluster could not be loaded in this poll. */
   readonly known: Known | null;
   readonly sentence: string;
 }
 
-/** A manager that has lost its leader for a moment is no reason to give up. */
+/** Polls the cluster once. Tolerates transient errors, such as during a Swarm leader election. */
 async function look(ports: CliPorts, cluster: string): Promise<Seen> {
   try {
     const known = await loadCluster(ports, cluster);
@@ -70,12 +69,15 @@ export interface Wait {
   readonly cluster: string;
   /** Generation that was applied. */
   readonly generation: number;
-  /** Something changes of which the servers say only then what it takes. */
+  /**
+   * True if settings, roles or databases changed. Servers report the effect only after they receive
+   * the change.
+   */
   readonly hasNewSettings: boolean;
   readonly seconds: number;
 }
 
-/** Done when it is ready; throws with the reason when it is refused, or not ready in time. */
+/** Waits until the cluster is ready. Throws with the reason on refusal or timeout. */
 export async function waitUntilReady(ports: CliPorts, wait: Wait): Promise<ExitCode> {
   const { cluster, generation, seconds, hasNewSettings } = wait;
   const patience = createPatience(ports);
@@ -95,7 +97,7 @@ export async function waitUntilReady(ports: CliPorts, wait: Wait): Promise<ExitC
   }
 }
 
-/** The end of the wait is not the end of the work: says so, where it ended by itself. */
+/** Adds to a timeout or Ctrl-C error that the operation continues in the background. */
 export function goesOn(error: unknown, cluster: string): unknown {
   if (!(error instanceof OperatingError)) return error;
   if (error.code !== 'NotReachedInTime' && error.code !== 'Interrupted') return error;
@@ -117,7 +119,7 @@ function isReady(status: Status, generation: number): boolean {
     isServing(status) &&
     status.primary === status.declaredPrimary &&
     !isMakingDatabases(status) &&
-    // Whether one that is delayed on purpose keeps up is a condition's question.
+    // A separate condition checks whether a delayed standby keeps up.
     status.servers.every(({ state, streaming, late }) => state === 'running' || streaming || late)
   );
 }
@@ -125,10 +127,10 @@ function isReady(status: Status, generation: number): boolean {
 const isMakingDatabases = ({ conditions }: Status): boolean =>
   conditions.some(({ reason, status }) => status === 'False' && reason === 'BeingMade');
 
-/** Within this time the servers are told of new settings, and say whether they need a restart. */
+/** Time for the servers to receive new settings and report whether they need a restart. */
 const HEARD_MS = 4000;
 
-/** Whether what is said to it has been true for so long. */
+/** Returns a function that checks whether its argument has been true continuously for `ms`. */
 function createDuration({ clock }: CliPorts, ms: number): (isTrue: boolean) => boolean {
   let sinceMs: number | null = null;
   return (isTrue) => {
@@ -137,7 +139,10 @@ function createDuration({ clock }: CliPorts, ms: number): (isTrue: boolean) => b
   };
 }
 
-/** Gives what refuses, once neither that nor `state`, which it depends on, has moved for a while. */
+/**
+ * Returns a filter that suppresses a refusal until both its reason and the related `state` have
+ * been unchanged for the grace period.
+ */
 export function createPatience({
   clock,
 }: CliPorts): (refused: Refused | null, state: string) => Refused | null {
@@ -154,7 +159,7 @@ export function createPatience({
 export const stateOf = ({ servers }: Status, server: string): string =>
   servers.find(({ name }) => name === server)?.state ?? 'unknown';
 
-/** Why another server than the wanted one is primary still: time alone ends it. */
+/** Reasons for a false `PrimaryAsDeclared` condition that resolve without intervention. */
 const PASSING: readonly string[] = [
   'SwitchoverUnderWay',
   'SwitchoverPending',
@@ -163,14 +168,14 @@ const PASSING: readonly string[] = [
   'TargetLeaving',
 ];
 
-/** Why the wanted server is not primary, unless that passes by itself; null: nothing is disputed. */
+/** Returns the `PrimaryAsDeclared` condition if it is false for a lasting reason, else null. */
 export const disputeOver = ({ conditions }: Status): Condition | null =>
   conditions.find(
     ({ type, status, reason }) =>
       type === 'PrimaryAsDeclared' && status === 'False' && !PASSING.includes(reason),
   ) ?? null;
 
-/** Reasons of conditions that no waiting ends: a person has to do something. */
+/** Condition reasons that require user intervention. */
 const REFUSALS: ReadonlySet<string> = new Set([
   'Fenced',
   'HbaRefused',
@@ -190,7 +195,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'VolumeUnusable',
 ]);
 
-/** What no waiting ends; null: there is hope. */
+/** Returns a condition that waiting cannot resolve, or null if there is none. */
 export function refusedCondition(status: Status): Condition | null {
   const refused = status.conditions.find(
     (each) => each.status === 'False' && REFUSALS.has(each.reason),

@@ -1,4 +1,4 @@
-/** `pgswarm apply`: hands a file's spec to the store, and waits for it if asked to. */
+/** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
 import { stampOf } from '../../adapters/files/stamp';
 import { OperatingError } from '../../core/errors';
 import { acceptSpec, requireGeneration, type Acceptance } from '../../operator/accept-spec';
@@ -15,18 +15,18 @@ import { acceptNewCluster } from '../subnet-claim';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
-  /** true: as long as is usual. */
+  /** Timeout in seconds, or true for the default. */
   readonly wait?: number | true;
   readonly dryRun?: boolean;
-  /** Of the one file. */
+  /** The expected current generation. Valid only with a single file. */
   readonly ifGeneration?: number;
   readonly watch?: boolean;
 }
 
-/** A cluster is made and its standbys are cloned in less than this, while it is small. */
+/** Long enough to create a small cluster and clone its standbys. */
 const WAIT_SECONDS = 300;
 
-/** Between two looks at a file that is watched. */
+/** Polling interval for a watched file. */
 const LOOK_EVERY_MS = 250;
 
 interface Applied {
@@ -47,7 +47,7 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
   if (files.length > 1 && options.ifGeneration !== undefined) {
     throw refusal('OneFileOnly', 'A generation is that of one cluster: apply one file at a time.');
   }
-  // A mistake in one of them is found before any is applied.
+  // Validate all files before applying any of them.
   if (files.length > 1 && !areSound(ports, files)) return FAILED;
   const codes: ExitCode[] = [];
   const applied: Applied[] = [];
@@ -60,7 +60,10 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
   return codes.find((code) => code !== DONE) ?? DONE;
 }
 
-/** Standard input can be read only once, and is looked at when its turn comes. */
+/**
+ * Validates the files. Standard input can be read only once, so it is skipped here and validated
+ * when it is applied.
+ */
 function areSound(ports: CliPorts, files: readonly string[]): boolean {
   const faulty = files
     .filter((file) => file !== '-')
@@ -71,13 +74,17 @@ function areSound(ports: CliPorts, files: readonly string[]): boolean {
   return faulty.length === 0;
 }
 
-/** Applies the file whenever it is saved, until Ctrl-C. Mistakes are shown, and the next save awaited. */
+/**
+ * Applies the file each time it is saved, until Ctrl-C. Errors in the file are printed and do not
+ * end the watch.
+ */
 async function watch(ports: CliPorts, options: ApplyOptions, file: string): Promise<void> {
   let before: string | null = null;
   let applied: string | null = null;
   do {
     const stamp = await stampOf(file);
-    // While an editor replaces it, it is gone or half written.
+    // The file may be missing or partly written while an editor saves it, so wait until it is
+    // unchanged between two polls.
     const isStill = stamp !== null && stamp === before;
     before = stamp;
     if (!isStill || stamp === applied) continue;
@@ -88,13 +95,13 @@ async function watch(ports: CliPorts, options: ApplyOptions, file: string): Prom
     } catch (error) {
       if (!(error instanceof OperatingError)) throw error;
       ports.output.note(`pgswarm: ${error.message}`);
-      // The store may answer at the next look.
+      // Retry at the next poll, when the store may be available again.
       if (error.kind === 'transient') applied = null;
     }
   } while (await ports.clock.pause(LOOK_EVERY_MS));
 }
 
-/** null when the file has mistakes, which have been shown then. */
+/** Applies one file. If the file is invalid, prints its errors and returns null. */
 async function apply(
   ports: CliPorts,
   options: ApplyOptions,
@@ -127,7 +134,7 @@ async function apply(
   return { cluster: spec.cluster, generation: acceptance.generation, hasNewSettings };
 }
 
-/** Waits for it if that was asked for. */
+/** Waits until the cluster is ready if `--wait` was given. */
 async function finish(
   ports: CliPorts,
   { wait }: ApplyOptions,
@@ -149,7 +156,7 @@ function show({ output }: CliPorts, proposal: Proposal, { outcome, generation }:
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
   for (const line of changeLines(proposal.changes, output.paint)) output.print(line);
   for (const line of consequenceLines(proposal.consequences, output.paint)) output.print(line);
-  // A cluster that is known already has not become another one; `plan` says it at any time.
+  // Print the expectations only for a new cluster. `plan` shows them at any time.
   if (outcome !== 'created') return;
   output.print(`\n${expectationsText(expectationsOf(proposal.record.spec), output.paint)}`);
 }

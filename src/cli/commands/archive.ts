@@ -1,4 +1,7 @@
-/** `pgswarm archive pause` and `resume`: WAL waits in the data volumes, for a bounded time. */
+/**
+ * `pgswarm archive pause` and `resume`. While archiving is paused, WAL accumulates in the data
+ * volumes, so the duration is limited.
+ */
 import { ARCHIVE_PAUSE_MAX_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';
 import { archivePaused, archiveResumed } from '../../core/transitions/maintenance';
@@ -10,7 +13,7 @@ import { serverNamed } from '../servers';
 
 export interface ArchiveOptions {
   readonly server?: string;
-  /** Milliseconds. */
+  /** Duration of the pause, in milliseconds. */
   readonly for: number;
 }
 

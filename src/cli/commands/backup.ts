@@ -1,4 +1,4 @@
-/** `pgswarm backup` and `pgswarm backups`: have a backup taken, and see which there are. */
+/** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
 import { type BackupMethod } from '../../core/backup/backup';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type Status } from '../../core/status';
@@ -18,10 +18,10 @@ export interface BackupOptions {
   readonly method: BackupMethod;
   readonly incremental?: boolean;
   readonly plain?: boolean;
-  /** Bytes in a second. */
+  /** Rate limit, in bytes per second. */
   readonly maxRate?: number;
   readonly wait: number;
-  /** End the one that is under way, instead. */
+  /** Cancel the running backup instead of starting one. */
   readonly cancel?: boolean;
 }
 
@@ -163,7 +163,10 @@ export function backupsText(status: Status, now: Date): string {
   return [table(head, rows), ...(notes.length === 0 ? [] : ['', ...notes]), ...below].join('\n');
 }
 
-/** What it became other than was asked for, behind the words of whoever has asked. */
+/**
+ * Describes how a backup differs from what was requested. In `because`, these remarks follow the
+ * first clause, which identifies the requester.
+ */
 function remarksOn({ id, because, partly }: BackupStatus): readonly string[] {
   const [, ...remarks] = because.split('; ');
   const words = [...remarks, ...(partly === undefined ? [] : [partly])].join('; ');

@@ -1,4 +1,7 @@
-/** `pgswarm __complete`: asked by the shells' scripts at every tab, so it is quick, and never complains. */
+/**
+ * `pgswarm __complete`. The completion scripts run it on every Tab press, so it must be fast and
+ * must not print errors.
+ */
 import { type Command } from 'commander';
 import { specRecordName } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
@@ -7,7 +10,7 @@ import { complete, completionText, type Names } from '../completion';
 import { DONE, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 
-/** Who waits longer for a name has typed it. */
+/** Timeout for name lookups. Beyond this, typing the name is faster. */
 const PATIENCE_MS = 1_500;
 
 export async function run(
@@ -25,7 +28,7 @@ function namesIn({ connect }: CliPorts): Names {
     const late = new Promise<[]>((resolve) => {
       setTimeout(resolve, PATIENCE_MS, []).unref();
     });
-    // No Swarm, no names: a tab is no place for an error.
+    // If the Swarm is unreachable, offer no names rather than print an error.
     return Promise.race([
       Promise.resolve()
         .then(look)

@@ -1,4 +1,4 @@
-/** `pgswarm connect`: what clients need to find the primary by themselves. */
+/** `pgswarm connect`: prints connection settings that let clients find the primary. */
 import { applicationNetworkName, endpointAlias, POSTGRES_PORT } from '../../core/names';
 import { loginName } from '../../core/postgres/logins';
 import { isDelayed } from '../../core/replication/delayed';
@@ -15,17 +15,17 @@ import { plainUri, type SessionRole } from '../text/uri';
 export interface ConnectOptions {
   readonly role: SessionRole;
   readonly withPassword?: boolean;
-  /** A role that the spec declares; absent: the owner. */
+  /** A database role declared in the spec. Defaults to the owner. */
   readonly as?: string;
-  /** Absent: the role's own, or the first one. */
+  /** Defaults to the role's own database, or else the cluster's initial database. */
   readonly database?: string;
-  /** Absent: a URI. */
+  /** Defaults to a URI. */
   readonly format?: Form;
-  /** Print the certificate authority instead. */
+  /** Print the CA certificate instead. */
   readonly ca?: boolean;
-  /** To the servers themselves, where there is an endpoint. */
+  /** Connect directly to the servers even if the cluster has an endpoint. */
   readonly direct?: boolean;
-  /** Into a Docker secret of this name, for services in the Swarm. */
+  /** Store the URI in a Docker secret with this name, for use by Swarm services. */
   readonly secret?: string;
 }
 
@@ -73,7 +73,10 @@ interface ForServices extends Pick<Credentials, 'owner' | 'database'> {
   readonly as: string | undefined;
 }
 
-/** The whole URI, which nobody has to see, and what a stack file needs for it. */
+/**
+ * Stores the URI, including the password, in a Docker secret without displaying it. Prints the
+ * stack file entries needed to use the secret.
+ */
 async function keepInSecret(
   ports: CliPorts,
   { cluster, endpoint }: Spec,
@@ -104,7 +107,10 @@ async function keepInSecret(
   return DONE;
 }
 
-/** One on each node, in the order of the servers; none where the spec has none of this kind. */
+/**
+ * Returns one endpoint address per node, in server order unless `endpoint.nodes` is set. Empty if
+ * the spec has no endpoint port for `role`.
+ */
 function endpointsOf(
   { spec: { endpoint, servers }, swarm }: View,
   status: Status,
@@ -151,8 +157,8 @@ async function passwordOf(
 }
 
 /**
- * What is most likely the right one comes first: libpq tries them in this order. Reads are not sent
- * to servers that are delayed on purpose.
+ * Returns the server addresses with the most likely match first, because libpq tries them in order.
+ * Delayed standbys are excluded for read-only sessions.
  */
 function hostsOf(
   { servers, primary }: Status,

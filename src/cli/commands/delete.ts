@@ -1,4 +1,4 @@
-/** `pgswarm delete`: marks the spec for deletion, and tells what the operator makes of it. */
+/** `pgswarm delete`: marks the spec for deletion and shows the operator's progress. */
 import { dirname } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { sourceText } from '../../core/history';
@@ -19,7 +19,7 @@ export interface DeleteOptions {
   readonly yes?: boolean;
 }
 
-/** Services stop one after the other, and a busy primary takes up to a minute. */
+/** Services stop one at a time, and a busy primary can take a minute to shut down. */
 const WAIT_SECONDS = 300;
 const LOOK_EVERY_MS = 500;
 
@@ -58,7 +58,10 @@ export async function run(
   return DONE;
 }
 
-/** A cluster that began with this one's archive has that volume mounted for as long as its spec says so. */
+/**
+ * Refuses if another cluster was bootstrapped from one of these archive volumes. That cluster keeps
+ * the volume mounted for as long as its spec contains `bootstrap`.
+ */
 async function refuseMounted(store: Store, { view: { spec } }: Known): Promise<void> {
   const archives = spec.servers.map(({ name }) => archiveVolumeName(spec.cluster, name));
   for (const name of await clusterNames(store)) {
@@ -96,7 +99,10 @@ async function mark(
   }
 }
 
-/** Tells each thing that the operator decides; ends when the records are gone, or there anew. */
+/**
+ * Prints the operator's decisions until the spec record is deleted. Fails if the cluster is
+ * recreated in the meantime.
+ */
 async function waitUntilGone(ports: CliPorts, cluster: string): Promise<void> {
   const { store } = ports.connect();
   const startedMs = ports.clock.monotonicMs();
@@ -121,7 +127,7 @@ async function waitUntilGone(ports: CliPorts, cluster: string): Promise<void> {
   }
 }
 
-/** null when the records went while we looked. */
+/** Describes the current deletion step, or returns null if the records were just deleted. */
 async function nextStep(ports: CliPorts, cluster: string): Promise<string | null> {
   try {
     const { silence, status } = await loadCluster(ports, cluster);
@@ -133,7 +139,10 @@ async function nextStep(ports: CliPorts, cluster: string): Promise<string | null
   }
 }
 
-/** Where the data is now, if it is anywhere. Of a server whose node is not known nothing is removed. */
+/**
+ * Lists the volumes that were removed and those that remain. A server's volumes are never removed
+ * if its node is unknown.
+ */
 function farewell({ view }: Known, areRemoved: boolean): string {
   const { sharedStorage } = view.spec;
   const isGone = ({ nodeName }: ServerView): boolean => areRemoved && nodeName !== null;

@@ -1,4 +1,4 @@
-/** `pgswarm doctor`: what the Swarm lacks for pgswarm, and what to do. */
+/** `pgswarm doctor`: checks the Swarm against pgswarm's requirements and suggests fixes. */
 import { version } from '../../adapters/version';
 import { diagnose } from '../../core/doctor/diagnose';
 import { type Answer, type Examined, type OperatorExamined } from '../../core/doctor/examined';
@@ -24,7 +24,7 @@ export async function run(ports: CliPorts, options: DoctorOptions): Promise<Exit
 
 async function examine(access: SwarmAccess): Promise<Examined> {
   const swarm = await access.examine();
-  // Where the Swarm was not asked, neither its store nor an operator can be.
+  // If the Swarm could not be queried, the store and the operator are unreachable too.
   if ('unknown' in swarm.nodes) {
     const { nodes } = swarm;
     return { ...swarm, clusters: nodes, operator: { value: { kind: 'absent' } } };
@@ -56,7 +56,7 @@ async function operatorOf({ operator }: SwarmAccess): Promise<OperatorExamined> 
 
 const TONES: Readonly<Record<Severity, Tone>> = { error: 'bad', warning: 'warn', note: 'strong' };
 
-/** A command stays on one line, so that it can be copied. */
+/** Wraps text without breaking commands in backticks, so that they can be copied. */
 function foldAround(text: string): string {
   const joined = text.replaceAll(/`[^`]*`/g, (command) => command.replaceAll(' ', '\u00a0'));
   return fold(joined, 2).replaceAll('\u00a0', ' ');
@@ -67,7 +67,7 @@ function textOf(findings: readonly DoctorFinding[], { paint }: Output): string {
   const blocks = findings.map(({ severity, what, why, remedy }) =>
     [
       fold(`${paint(TONES[severity], `${severity}:`)} ${what}`, 0),
-      // Who only wants to know that all is well reads two lines; the reason is in `-o json`.
+      // Omit the reason for notes to keep a healthy result short. `-o json` includes it.
       ...(severity === 'note' ? [] : [fold(why, 2)]),
       ...(remedy === null ? [] : [foldAround(`→ ${remedy}`)]),
     ].join('\n'),

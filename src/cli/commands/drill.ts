@@ -1,4 +1,4 @@
-/** `pgswarm drill`: have a restore tried on a copy, and say how long it took. */
+/** `pgswarm drill`: runs a restore drill on a separate copy and reports its duration. */
 import {
   TEST_TARGET,
   outcomeText,
@@ -17,9 +17,9 @@ import { goesOn, waitFor } from '../wait';
 export interface DrillOptions {
   readonly server?: string;
   readonly wait: number;
-  /** From the copy off site. */
+  /** Restore from the off-site store. */
   readonly remote?: boolean;
-  /** End the one that is under way, instead. */
+  /** Cancel the running drill instead of starting one. */
   readonly cancel?: boolean;
 }
 
@@ -62,7 +62,10 @@ export async function run(
   return DONE;
 }
 
-/** A restore on a copy needs a cluster that decides, and no other one. */
+/**
+ * Refuses a drill or preview if the cluster has no primary, is paused, or already has a drill or
+ * preview.
+ */
 export function refuseUnfit({ cluster, primary, paused, rehearsal }: ClusterState): void {
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {

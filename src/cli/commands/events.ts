@@ -1,4 +1,4 @@
-/** `pgswarm events`: the timeline of decisions, from the operators' volumes and the cluster's record. */
+/** `pgswarm events`: shows the event history from the operators' volumes and the state record. */
 import { keyOfEntry, type HistoryEntry } from '../../core/history';
 import { formatDuration } from '../../core/spec/quantities';
 import { readSpec } from '../cluster';
@@ -7,7 +7,7 @@ import { historyOf } from '../history';
 import { fold, serialised, type Format, type Paint } from '../text/output';
 import { type CliPorts } from '../ports';
 
-/** So long ago, or a moment. */
+/** A relative or absolute start time. */
 export type Since = { readonly agoMs: number } | { readonly at: string };
 
 export interface EventsOptions {
@@ -19,7 +19,7 @@ export interface EventsOptions {
 }
 
 const NUMBER = 20;
-/** Time between two looks of `--watch`. */
+/** Polling interval for `--watch`. */
 const WATCH_EVERY_MS = 2_000;
 
 export async function run(
@@ -51,7 +51,7 @@ function sinceText(since: Since | undefined, now: Date): string | null {
   return 'at' in since ? since.at : new Date(now.getTime() - since.agoMs).toISOString();
 }
 
-/** With a time all of it, unless a number is named, too. */
+/** Returns the most recent entries. The default limit does not apply with `--since`. */
 function newest(
   entries: readonly HistoryEntry[],
   { number, since }: EventsOptions,
@@ -78,7 +78,7 @@ function show(
   if (format === undefined) {
     for (const entry of entries) output.print(entryText(entry, long === true, output.paint));
   } else if (watch !== true) output.print(serialised(entries, format));
-  // A list that goes on has no end: each entry for itself.
+  // With `--watch` the list is never complete, so serialize each entry separately.
   else {
     for (const entry of entries) {
       output.print(format === 'json' ? JSON.stringify(entry) : serialised([entry], format));

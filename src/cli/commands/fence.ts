@@ -1,4 +1,4 @@
-/** `pgswarm fence` and `unfence`: keep the PostgreSQL of one server stopped. */
+/** `pgswarm fence` and `unfence`: keep PostgreSQL stopped on a server, or let it run again. */
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { serverFenced, serverUnfenced } from '../../core/transitions/maintenance';
@@ -46,7 +46,8 @@ export async function fence(
 export async function unfence(ports: CliPorts, cluster: string, server: string): Promise<ExitCode> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
-  // It may have been taken out of the spec since, and would be kept stopped if it came back.
+  // Accept a fenced server that was removed from the spec. Otherwise it would still be fenced if it
+  // were added again.
   const fenced = (await readState(store, cluster))?.value.fenced ?? [];
   if (!fenced.includes(server)) serverNamed(spec, server);
   const { before, after } = await fileWish(ports, cluster, {
@@ -62,7 +63,7 @@ export async function unfence(ports: CliPorts, cluster: string, server: string):
   return DONE;
 }
 
-/** What stops for clients when this server does; null when nothing does. */
+/** Describes how fencing the server affects writes, or returns null if it does not. */
 function warningOf(state: ClusterState, spec: Spec, server: string): string | null {
   if (state.fenced.includes(server)) return null;
   if (state.primary === server) {

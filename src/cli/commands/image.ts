@@ -1,4 +1,4 @@
-/** `pgswarm image build | push | load`: the image of operators and servers, and how it gets to the nodes. */
+/** `pgswarm image build | push | load`: builds and distributes the operator and server image. */
 import { contextParts, contextTar, installedProgram } from '../../adapters/package/context';
 import { registryAuth } from '../../adapters/registry-credentials';
 import { type Images, type ImageSeen } from '../../adapters/swarm/images';
@@ -87,7 +87,7 @@ async function pulled(ports: CliPorts, images: Images, name: string): Promise<Im
 
 const PROXIES = ['http_proxy', 'https_proxy', 'no_proxy'];
 
-/** On this machine's network the build gets out as everything else here does. */
+/** A build on the host network inherits the proxy settings of the local environment. */
 const proxies = (network: string | undefined): Readonly<Record<string, string>> =>
   Object.fromEntries(
     (network === 'host' ? PROXIES : [])
@@ -140,7 +140,7 @@ export async function load(
       const isNew = await bring(ports, { image, seen, from, node, host });
       output.print(`${host}: ${isNew ? 'has got' : 'has'} ${image}${isNew ? '' : ' already'}`);
     } catch (error) {
-      // The others get it all the same.
+      // A failure on one node must not prevent loading the image on the others.
       if (!(error instanceof OperatingError) || signal.aborted) throw error;
       output.note(`${host}: ${messageOf(error)}`);
       failed.push(host);
@@ -165,7 +165,7 @@ interface Carried {
   readonly host: string;
 }
 
-/** false: it is there already. */
+/** Copies the image to a node. Returns false if the node already has it. */
 async function bring(ports: CliPorts, carried: Carried): Promise<boolean> {
   const { image, seen, from, node, host } = carried;
   const isSame = (there: ImageSeen | null): boolean =>

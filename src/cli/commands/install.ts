@@ -1,4 +1,4 @@
-/** `pgswarm install` and `pgswarm upgrade`: the operators' own service. */
+/** `pgswarm install` and `pgswarm upgrade`: create or update the operator service. */
 import { isDeepStrictEqual } from 'node:util';
 import { NO_CREDENTIALS } from '../../adapters/registry-credentials';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -70,28 +70,28 @@ export async function upgrade(ports: CliPorts, { image, wait }: UpgradeOptions):
   return DONE;
 }
 
-// ── both ─────────────────────────────────────────────────────────────────────────────────────
+// ── shared by install and upgrade ────────────────────────────────────────────────────────────
 
 interface Wish {
-  /** null: the image that there is. */
+  /** The image name, or null to keep the current image (the default one on first install). */
   readonly name: string | null;
   readonly choices: Omit<Choices, 'image'>;
   readonly wait: number;
-  /** Of the operators' network. */
+  /** MTU of the operator network. */
   readonly mtu?: number;
-  /** Also to what has been built or loaded anew under the same name. */
+  /** Also restart the operators if the image was rebuilt or reloaded under the same name. */
   readonly isUpgrade?: boolean;
 }
 
 interface Changed {
-  /** null: there was none. */
+  /** The previous service spec, or null if the service did not exist. */
   readonly before: ServiceSpec | null;
   readonly after: ServiceSpec;
-  /** Ids of the tasks from before. */
+  /** IDs of the tasks that existed before the change. */
   readonly known: ReadonlySet<string>;
 }
 
-/** Another change of the service has come first: what is wanted is then worked out anew. */
+/** Limits the attempts after concurrent service updates. Each one recomputes the spec. */
 const ATTEMPTS_MAX = 5;
 
 async function bring(ports: CliPorts, wish: Wish): Promise<Changed> {
@@ -158,9 +158,10 @@ async function next(ports: CliPorts, wish: Wish, seen: ServiceSeen): Promise<Cha
   const after = isAnew ? restarted(wanted) : wanted;
   if (isSame(before, after)) return { before, after, known: new Set() };
   const known = new Set((await installation.tasks()).map(({ id }) => id));
-  // Together with the change: otherwise the leader adds it, and all restart once more.
+  // Mount the root key in the same update. Otherwise the leading operator would add it, which would
+  // restart all operators a second time.
   const complete = withRootKey(after, secrets[ROOT_KEY_SECRET]);
-  // Those that Swarm keeps with the service stay, unless they are for another registry.
+  // Keep the credentials that Swarm stores with the service, unless the registry has changed.
   const isElsewhere = registryOf(imageIn(before)) !== registryOf(name);
   await installation.update(seen, complete, auth ?? (isElsewhere ? NO_CREDENTIALS : null));
   return { before, after, known };
@@ -175,7 +176,7 @@ function wantedOrRefused(before: ServiceSpec, choices: Choices, secrets: Secrets
 const isSame = (before: ServiceSpec | null, after: ServiceSpec): boolean =>
   isDeepStrictEqual(before, after);
 
-/** As people write it. */
+/** Returns the image name without its digest. */
 const imageIn = (spec: ServiceSpec): string => withoutDigest(spec.TaskTemplate.ContainerSpec.Image);
 
 function intention(before: ServiceSpec | null, after: ServiceSpec): string {
@@ -191,14 +192,20 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
   return !image.includes('@') && (await ports.connect().installation().isOutdated(image));
 }
 
-/** This manager is one of those that need it, and nobody else can give it an image without a registry. */
+/**
+ * Requires an image without a registry to exist on this manager, which must run an operator and
+ * cannot pull the image.
+ */
 async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
   if (!isLocal(image) || (await connect().images(signal).find(image)) !== null) return;
   const text = `This manager has no image ${image}. Build it (pgswarm image build) and bring it to the other nodes (pgswarm image load), or name another one with --image.`;
   throw refusal('ImageMissing', text);
 }
 
-/** Managers that have the image already need no registry. */
+/**
+ * Resolves the image's digest. A registry failure is not fatal, because the managers may already
+ * have the image.
+ */
 async function resolved(
   { output, connect }: CliPorts,
   image: string,
@@ -213,7 +220,7 @@ async function resolved(
   }
 }
 
-/** They are worth no failure: the next change takes away what is left. */
+/** Removes unused registry credentials. Failure is not fatal: the next update retries. */
 async function forgetLogins({ output, connect }: CliPorts): Promise<void> {
   try {
     await connect().installation().forgetLogins();

@@ -1,4 +1,4 @@
-/** `pgswarm load`: a database of a dump is put into the running primary. */
+/** `pgswarm load`: loads one database from a dump into the running primary. */
 import {
   describeLoad,
   replicationObstacle,

@@ -1,4 +1,4 @@
-/** `pgswarm logs`: what the servers log, through the manager, wherever they run. */
+/** `pgswarm logs`: reads the logs of servers on any node through the Swarm manager. */
 import { serviceName } from '../../core/names';
 import { type Spec } from '../../core/spec/spec';
 import { readSpec } from '../cluster';
@@ -30,7 +30,7 @@ export async function run(
 
 interface Shown {
   readonly name: string;
-  /** Before each line, when there are several servers. */
+  /** Prefix for each line, or null if only one server is shown. */
   readonly label: string | null;
   readonly options: LogsOptions;
 }
@@ -42,7 +42,7 @@ async function showLog(
 ): Promise<void> {
   const { output } = ports;
   const { paint, isTerminal } = output;
-  // Elsewhere a line stays the JSON that it is; it names its server itself.
+  // Redirected output stays valid JSON, which already includes the server name.
   const prefix = label === null || !isTerminal ? '' : `${paint('strong', label)}  `;
   const isFollowed = options.follow === true;
   const service = serviceName(cluster, name);

@@ -1,6 +1,6 @@
 /**
- * `pgswarm password`: another password for a role, while the one from before still works. That one ends with
- * `--finish`, when every client has the new one.
+ * `pgswarm password`: rotates the password of a database role. The previous password stays valid
+ * until the user has updated all clients and runs `--finish`.
  */
 import { type Login } from '../../core/postgres/logins';
 import { PROTOCOL_OF_HANDOVER } from '../../core/protocol';

@@ -1,4 +1,4 @@
-/** `pgswarm pause` and `resume`: the operator keeps its hands off a cluster, and takes it up again. */
+/** `pgswarm pause` and `resume`: suspend and resume the operator's actions on a cluster. */
 import { type ClusterState } from '../../core/state';
 import { pausedFor } from '../../core/transitions/maintenance';
 import { readSpec } from '../cluster';
@@ -48,7 +48,7 @@ export async function resume(ports: CliPorts, cluster: string): Promise<ExitCode
   return DONE;
 }
 
-/** Between two primaries nobody accepts writes: that must not last. */
+/** Pausing in the middle of a primary change could leave no server accepting writes. */
 function refuseWhileChanging({ change, cluster }: ClusterState): void {
   if (change === null || change.phase === 'electing') return;
   const sentence = `A ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is under way in ${cluster}: pause it in a moment.`;

@@ -1,4 +1,4 @@
-/** `pgswarm plan`: what `apply` would make the operator do, in order. Nothing is changed. */
+/** `pgswarm plan`: lists the steps that `apply` would cause, without changing anything. */
 import { forecast, type Forecast, type ForecastLine } from '../../core/forecast';
 import { expectationsOf, type Expectations } from '../../core/spec/expectations';
 import { afterNewParameters } from '../../core/spec/parameter-changes';
@@ -29,7 +29,7 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
     const planned = await planFor(ports, file);
     if (planned === null) continue;
     plans.push(planned);
-    // For programs each is a document of its own.
+    // In machine-readable output, each plan is a separate document.
     if (plans.length > 1 && format !== 'json') output.print(format === 'yaml' ? '---' : '');
     if (format !== undefined) {
       output.print(serialised(asJson(planned), format));
@@ -44,7 +44,7 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
   return plans.length === files.length ? DONE : FAILED;
 }
 
-/** null when the file has mistakes, which have been shown then. */
+/** Plans one file. If the file is invalid, prints its errors and returns null. */
 async function planFor(ports: CliPorts, file: string): Promise<Planned | null> {
   const proposal = await propose(ports, file);
   if (proposal === null) return null;
@@ -62,7 +62,7 @@ const deletionUnderWay = (cluster: string): Error =>
     `The cluster ${cluster} is being deleted; apply it again when it is gone.`,
   );
 
-/** What the silence of the operator means for the plan. */
+/** Explains how an unreachable operator affects the plan. */
 function silenceText({ situation }: Known, silence: string): string {
   const consequence =
     situation.state === null
@@ -105,7 +105,7 @@ function show(output: Output, proposal: Proposal, plan: Forecast): void {
   for (const sentence of plan.leftBehind) output.print(fold(sentence, 0));
 }
 
-/** Everything that keeps the cluster from being as declared: each alone would. */
+/** Prints all remaining findings, since any one of them keeps the cluster from converging. */
 function showWaiting({ print, paint }: Output, { lines, end }: Forecast): void {
   print(
     lines.length === 0 ? 'Nothing can be done now. It waits, because' : '\nThen it waits, because',
@@ -130,7 +130,7 @@ function headline({ paint }: Output, { outcome, before, record }: Proposal): str
   }
 }
 
-/** The rule is named where it changes: several steps in a row may follow from one. */
+/** Numbers the steps. Of consecutive steps from one rule, only the first names the rule. */
 function stepLines({ paint }: Output, lines: readonly ForecastLine[]): readonly string[] {
   const numberWidth = String(lines.length).length;
   return lines.map(({ rule, text }, index) => {

@@ -1,4 +1,7 @@
-/** `pgswarm restore --preview`: a copy as it was at some point, to be looked at beside the cluster. */
+/**
+ * `pgswarm restore --preview`: restores a point-in-time copy for inspection while the cluster keeps
+ * running.
+ */
 import {
   describeTrial,
   PREVIEW_KEPT_MS,

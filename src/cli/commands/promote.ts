@@ -1,7 +1,7 @@
 /**
- * `pgswarm promote`: a person wants another primary now. What can never work is refused here; the
- * rest is the operator's to judge, by the rules that `pgswarm why` shows. A wish that is not
- * granted in time is taken back: nobody expects a change of primary hours later.
+ * `pgswarm promote`: requests an immediate change of primary. Requests that cannot succeed are
+ * refused here. The operator evaluates all others by the rules that `pgswarm why` shows. A request
+ * that times out is withdrawn, so that the primary does not change unexpectedly hours later.
  */
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
@@ -73,7 +73,7 @@ function conditionsOf({ acceptsLoss, primaryIsDead }: PromotionRequest): string 
   );
 }
 
-/** What no waiting makes possible. */
+/** Refuses a promotion that the current state record rules out. */
 function refuseUnfit({ spec, state }: Pick<View, 'spec' | 'state'>, server: string): void {
   const { cluster, primary, paused, change, fenced, volumes } = state;
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
@@ -88,15 +88,15 @@ function refuseUnfit({ spec, state }: Pick<View, 'spec' | 'state'>, server: stri
     const sentence = `${server} is kept stopped; first: pgswarm unfence ${cluster} ${server}`;
     throw refusal('Fenced', sentence);
   }
-  // On shared storage it takes over the data of another one.
+  // On shared storage the server needs no data of its own; it takes over the primary's.
   if (volumes[server] === undefined && !isShared({ spec })) {
     throw refusal('NoData', `${server} has no data yet: see pgswarm status ${cluster}`);
   }
 }
 
-// ── what a person answers for ────────────────────────────────────────────────────────────────
+// ── warnings to confirm ──────────────────────────────────────────────────────────────────────
 
-/** null when nothing can be lost. */
+/** Returns the data loss warning to confirm, or null if the options put no data at risk. */
 function warningOf(view: View, server: string, options: PromoteOptions): string | null {
   const target = view.servers.find(({ name }) => name === server);
   if (target === undefined) return null;
@@ -128,7 +128,7 @@ function deathWarning({ primary, state, spec }: View): readonly string[] {
   ];
 }
 
-// ── what becomes of it ───────────────────────────────────────────────────────────────────────
+// ── waiting for the result ───────────────────────────────────────────────────────────────────
 
 interface Waited {
   readonly request: PromotionRequest;
@@ -157,7 +157,10 @@ async function waitUntilPrimary(
   }
 }
 
-/** Its standbys come back within moments, or it is said that commits wait for them. */
+/**
+ * Waits briefly for synchronous standbys to reconnect to the new primary. If they do not, the
+ * result shows that commits are still blocked.
+ */
 async function untilAnswered(ports: CliPorts, cluster: string, reached: Known): Promise<Known> {
   const isAnswered = ({ view }: Known): boolean =>
     view.state.lastChange?.areCommitsWaiting !== true;
@@ -181,19 +184,25 @@ const ANSWERED_SECONDS = 10;
 
 const TAKEN_BACK = 'Nobody has been promoted, and the wish is taken back';
 
-/** The operator has tried: what was refused before is forgotten when the wish is filed. */
+/**
+ * Detects that the operator aborted the switchover. Submitting a request clears any earlier
+ * refusal, so a recorded refusal belongs to this request.
+ */
 function givenUp({ view }: Known, to: string): Refused | null {
   const { change, refusal: last } = view.state;
   if (change !== null || last?.to !== to) return null;
   return { reason: 'GivenUp', message: `the switchover was given up: ${last.because}` };
 }
 
-/** While a change is under way nothing is disputed, whatever the conditions say. */
+/** Returns the condition that blocks the promotion. Ignores conditions during a change. */
 function disputed({ view, status }: Known): Refused | null {
   return view.state.change === null ? disputeOver(status) : null;
 }
 
-/** Whether the wish was taken back before anything was done about it. */
+/**
+ * Withdraws the request (any request, if null) unless the operator has already acted on it. Returns
+ * true if it was withdrawn.
+ */
 async function takeBack(
   ports: CliPorts,
   cluster: string,
@@ -218,7 +227,7 @@ function withSentence(error: unknown, sentence: string): unknown {
     : error;
 }
 
-/** Naming the present primary ends whatever other wish there is. */
+/** Promoting the current primary withdraws any pending promotion request. */
 async function takeBackAny(ports: CliPorts, { view }: Known, server: string): Promise<ExitCode> {
   const { request, cluster } = view.state;
   if (request !== null && (await takeBack(ports, cluster, null))) {

@@ -1,7 +1,7 @@
 /**
- * `pgswarm psql`: psql in the operator's container, where the servers' names are known. The
- * password goes through a file in memory that only that container's user can read: not through
- * arguments or variables, which `docker inspect` shows to everybody.
+ * `pgswarm psql`: runs psql in the operator's container, where the servers' host names resolve. The
+ * password is passed in an in-memory file that only psql's user can read, because `docker inspect`
+ * exposes arguments and environment variables.
  */
 import { PassThrough, Writable } from 'node:stream';
 import { POSTGRES_PORT, PREVIEW_PORT, serviceName } from '../../core/names';
@@ -18,23 +18,23 @@ import { SESSION_ATTRIBUTES, type SessionRole } from '../text/uri';
 
 export interface PsqlOptions {
   readonly role: SessionRole;
-  /** Into the copy of `pgswarm restore --preview`. */
+  /** Connect to the copy created by `pgswarm restore --preview`. */
   readonly preview?: boolean;
-  /** By a login that is made for this session. */
+  /** Connect with a temporary superuser login created for this session. */
   readonly superuser?: boolean;
 }
 
-/** Reads one line and keeps it in a file of mode 0600 that is never on a disk; says its name. */
+/** Writes one line of input to an in-memory file with mode 0600, and prints the file's path. */
 const KEEP_PASSWORD =
   'umask 077; IFS= read -r line && file=$(mktemp /dev/shm/pgpass.XXXXXX) && printf "%s\\n" "$line" > "$file" && printf "%s" "$file"';
 /**
- * Nobody, in no group: what psql runs for a person must not reach Docker's socket and the root key. Any
- * other user may be in the group that owns the socket, whose number is that of another machine.
+ * nobody:nogroup. Commands run from psql must not have access to the Docker socket or the root key.
+ * Any other user might belong to the socket's group, because the host determines that group's ID.
  */
 const USER = '65534:65534';
-/** There is no such file. */
+/** A password file path that does not exist. */
 const NO_PASSWORD = '/dev/shm/pgpass.none';
-/** The file goes with psql, however that ends. */
+/** Runs psql and removes the password file regardless of how psql exits. */
 const RUN_PSQL = 'trap \'rm -f "$PGPASSFILE"\' EXIT; trap : INT; psql "$@"';
 
 export async function run(
@@ -57,21 +57,21 @@ export async function run(
       ? access.operator.superuser(cluster, ports.user)
       : access.operator.credentials(cluster),
   );
-  // psql asks for a password that pgswarm does not know.
+  // If pgswarm does not know the password, psql prompts for it.
   const isKnown = credentials.isChanged !== true;
   const passFile = isKnown ? await keepPassword(ports, credentials) : NO_PASSWORD;
   const environment = [
     ...server,
     `PGUSER=${credentials.owner}`,
     `PGPASSFILE=${passFile}`,
-    // Earlier versions of libpq do not know it.
+    // Older versions of libpq ignore this variable.
     'PGREQUIREAUTH=scram-sha-256',
-    // Statements may hold secrets, and the container is not the user's own.
+    // Statements may contain secrets, and the container is shared with other users.
     'PSQL_HISTORY=/dev/null',
     `TERM=${process.env['TERM'] ?? 'dumb'}`,
   ];
   const command = ['sh', '-c', RUN_PSQL, 'psql', ...args];
-  // psql's own exit codes are passed on.
+  // The command exits with psql's exit code.
   const streams = ownStreams();
   const code = await access.execute({ command, environment, streams, user: USER });
   if (code === FAILED) noteLocalFiles(ports, cluster, args, options);
@@ -94,7 +94,7 @@ function noteLocalFiles(
   if (hint !== null) output.note(hint);
 }
 
-/** libpq's variables, so that every argument of psql stays the user's. */
+/** Returns the connection settings as libpq variables, leaving psql's arguments to the user. */
 export function libpqEnvironment(
   { cluster, servers, postgres }: Spec,
   state: Pick<ClusterState, 'primary' | 'restore'> | null,
@@ -117,7 +117,7 @@ export function libpqEnvironment(
   ];
 }
 
-/** The same of the one server that keeps the copy. */
+/** Returns the libpq variables for the server that hosts the preview. */
 export function previewEnvironment(
   { cluster, postgres }: Spec,
   rehearsal: TrialTask | null,
@@ -130,7 +130,7 @@ export function previewEnvironment(
     `PGHOST=${serviceName(cluster, rehearsal.begun.server)}`,
     `PGPORT=${PREVIEW_PORT}`,
     `PGDATABASE=${postgres.database}`,
-    // There is no other server to try, and a copy comes after everything else on a busy machine.
+    // Use a long timeout: there is no other host to try, and a preview runs at low priority.
     'PGCONNECT_TIMEOUT=30',
     'PGAPPNAME=pgswarm psql',
   ];
@@ -170,7 +170,10 @@ function collector(): { readonly stream: Writable; readonly text: () => string }
   return { stream, text: () => Buffer.concat(chunks).toString().trim() };
 }
 
-/** A terminal is passed through as it is: psql edits lines, completes and pages by itself. */
+/**
+ * Returns this process's streams. A terminal is put in raw mode, because psql handles line editing,
+ * completion and paging.
+ */
 function ownStreams(): ExecutionStreams {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdin.isTTY && stdout.isTTY;

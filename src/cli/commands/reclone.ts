@@ -1,4 +1,4 @@
-/** `pgswarm reclone`: a standby gets a new copy of the primary's data. */
+/** `pgswarm reclone`: clones a standby again from the primary. */
 import { randomUUID } from 'node:crypto';
 import { whyUnable } from '../../core/replication/reclone';
 import { type Spec } from '../../core/spec/spec';
@@ -14,7 +14,7 @@ import { serverNamed, whyCommitsWait } from '../servers';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
-  /** Whatever data it has. */
+  /** Clone even if the standby has data, and replace that data. */
   readonly replaceData?: boolean;
   readonly cancel?: boolean;
 }
@@ -114,7 +114,7 @@ function refuseUnfit(state: ClusterState | null, server: string): void {
   }
 }
 
-/** What was never filled, or was given up already, needs nobody's word. */
+/** A server whose volume was never recorded, or already forgotten, is cloned automatically. */
 function refuseUnknown(state: ClusterState | null, server: string): void {
   if (state?.volumes[server] === undefined) {
     throw refusal('NothingKnown', `No data of ${server} is on record: it is cloned by itself.`);

@@ -1,4 +1,4 @@
-/** `pgswarm report`: everything that somebody needs who is to help, in one file and without secrets. */
+/** `pgswarm report`: writes a support bundle to a single file, with secrets redacted. */
 import { writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { messageOf } from '../../core/errors';
@@ -30,10 +30,10 @@ export async function run(
   return DONE;
 }
 
-/** `20260101T001200Z` */
+/** Formats a time as `20260101T001200Z`. */
 const stamp = (at: Date): string => at.toISOString().replaceAll(/[-:]|\.\d+/g, '');
 
-/** For the owner's eyes, and never over another file. */
+/** Creates a file that only its owner can read. Never overwrites an existing file. */
 function write(file: string, packed: Buffer): void {
   try {
     writeFileSync(file, packed, { mode: 0o600, flag: 'wx' });

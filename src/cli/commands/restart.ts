@@ -1,4 +1,4 @@
-/** `pgswarm restart`: PostgreSQL anew, one server after the other, the primary last. */
+/** `pgswarm restart`: performs a rolling restart of PostgreSQL, with the primary last. */
 import { randomUUID } from 'node:crypto';
 import { type View } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
@@ -41,7 +41,7 @@ export async function run(
   return DONE;
 }
 
-/** The primary last: when a standby does not come up again, it is still there. */
+/** Orders the primary last, so that it keeps running if a standby fails to start. */
 function orderOf(spec: Spec, { primary, fenced }: ClusterState, server?: string): string[] {
   if (server !== undefined) return [server];
   return spec.servers
@@ -95,7 +95,7 @@ async function waitUntilDone(
   }
 }
 
-/** A server that was restarted, and runs with its settings from before. */
+/** Detects a server that rolled back to its previous settings during this restart. */
 function rolledBackIn({ servers }: View, id: string): Refused | null {
   const [found] = servers.filter(
     ({ report }) => report?.restartedFor === id && report.settings?.refused != null,

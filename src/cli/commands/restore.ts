@@ -1,4 +1,4 @@
-/** `pgswarm restore`: a cluster back to a point in time, in place, with a way back. */
+/** `pgswarm restore`: in-place point-in-time recovery, which can be undone until accepted. */
 import { describeTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RestoreProgress, type RestoreTask } from '../../core/restore/task';
 import { type ClusterState } from '../../core/state';
@@ -145,7 +145,7 @@ async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions):
   return DONE;
 }
 
-/** It has a primary that accepts writes again. */
+/** Waits until the restore has ended and the primary accepts writes again. */
 const untilOver = async (ports: CliPorts, cluster: string, seconds: number): Promise<void> =>
   await until(ports, cluster, seconds, {
     missed: `${cluster} does not accept writes yet`,

@@ -1,6 +1,7 @@
 /**
- * `pgswarm root-key`: another root key, from which all keys and passwords are derived, while the present one is
- * still good. That one ends with `--finish`, when every client has its new password.
+ * `pgswarm root-key`: rotates the root key, from which all keys and passwords are derived. The
+ * previous key stays valid until the user has given all clients their new passwords and runs
+ * `--finish`.
  */
 import { messageOf, OperatingError } from '../../core/errors';
 import { NEXT_ROOT_KEY_SECRET } from '../../core/names';
@@ -167,7 +168,7 @@ async function untilUsed(ports: CliPorts, seconds: number): Promise<void> {
   }
 }
 
-/** The passwords from before are derived from the root key that ends. */
+/** Revokes the previous passwords, which are derived from the root key being retired. */
 async function endFormerLogins(ports: CliPorts, cluster: string): Promise<void> {
   await fileWish(ports, cluster, {
     verb: 'root-key',

@@ -1,4 +1,4 @@
-/** `pgswarm simulate`: what would become of a cluster that lost nodes or servers now. Does nothing. */
+/** `pgswarm simulate`: predicts the effect of losing nodes or servers. Changes nothing. */
 import { type LeaderRecord } from '../../core/failover/leadership';
 import { LEADER_RECORD, specRecordName, stateRecordName } from '../../core/names';
 import { resolveNode } from '../../core/swarm/nodes';
@@ -49,13 +49,13 @@ function unknownState({ silence }: Known, cluster: string): Error {
   return refusal('StateUnknown', sentence);
 }
 
-/** A holder is called after its node, with a dash and an id (36 characters). */
+/** Returns the leading operator's node. `holder` is the node, a dash and a 36-character ID. */
 async function nodeOfLeader(store: Store): Promise<string | null> {
   const record = await store.read<LeaderRecord>(LEADER_RECORD);
   return record === null || record.value.released ? null : record.value.holder.slice(0, -37);
 }
 
-/** Servers of other clusters on the same nodes. */
+/** Returns the servers of other clusters that run on the lost nodes. */
 async function neighboursOn(
   store: Store,
   cluster: string,

@@ -1,4 +1,4 @@
-/** `pgswarm status`: roles, lag, term, what is not as it should be, and the last change. */
+/** `pgswarm status`: shows server roles, lag, term, problems and the last primary change. */
 import { clusterNames, loadCluster } from '../cluster';
 import { DONE, type ExitCode } from '../exit';
 import { serialised, type Format } from '../text/output';
@@ -12,7 +12,7 @@ export interface StatusOptions {
   readonly replication?: boolean;
 }
 
-/** Time between two looks of `--watch`. */
+/** Polling interval for `--watch`. */
 const WATCH_EVERY_MS = 2_000;
 
 export async function run(

@@ -1,4 +1,4 @@
-/** `pgswarm upgrade CLUSTER`: gives a cluster's servers the operator's image, one after the other. */
+/** `pgswarm upgrade CLUSTER`: performs a rolling upgrade of the servers to a new image. */
 import { isSameImage, recordedImage } from '../../core/swarm/image';
 import { driftOfPrimary, isDrifted } from '../../core/swarm/drift';
 import { type View } from '../../core/situation';
@@ -12,7 +12,7 @@ import { createPatience, goesOn, refusedCondition, waitFor } from '../wait';
 import { withImage } from '../../core/transitions/maintenance';
 
 export interface UpgradeServersOptions {
-  /** Absent: the operator's. */
+  /** Defaults to the operator's image. */
   readonly image?: string;
   readonly wait: number;
 }
@@ -92,7 +92,10 @@ async function waitUntilDone(
   }
 }
 
-/** Every container is the one that is wanted, and does its work. */
+/**
+ * True when all containers are up to date and serving, or when only a supervised primary remains
+ * for the user to restart.
+ */
 function isDone({ view, status }: Known, image: string): boolean {
   if (view.state.image !== image || view.state.restart !== null || view.swarm === null) {
     return false;

@@ -1,4 +1,4 @@
-/** `pgswarm validate`: everything that is wrong with the files, at once. */
+/** `pgswarm validate`: reports all problems in the given files in one run. */
 import { expectationsOf } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { type OtherCluster } from '../../core/spec/others';
@@ -30,7 +30,10 @@ interface Neighbours {
   readonly around: Around;
 }
 
-/** A file can be checked without Docker; then only the checks against what is there are left out. */
+/**
+ * Loads the existing clusters and Swarm objects. If Docker is unavailable, validation continues
+ * without the checks that need them.
+ */
 async function neighbours(ports: CliPorts): Promise<Neighbours> {
   try {
     const access = ports.connect();

@@ -1,4 +1,4 @@
-/** `pgswarm why`: for each server what is for or against it, and what the operator is up to. */
+/** `pgswarm why`: explains each server's eligibility for promotion and the current decision. */
 import { judgeCandidates } from '../../core/failover/candidates';
 import { decide } from '../../core/decide';
 import { formatDuration } from '../../core/spec/quantities';
@@ -66,7 +66,7 @@ function serverLines({ status }: Known, { paint }: Output): readonly string[] {
   });
 }
 
-/** Who would take over, the best first, and what is against the others. */
+/** Lists the failover candidates, best first, then the rejected servers with their reasons. */
 function failoverLines(known: Known, { paint }: Output): readonly string[] {
   const { view } = known;
   const { state } = view;
@@ -89,7 +89,7 @@ function failoverLines(known: Known, { paint }: Output): readonly string[] {
   ];
 }
 
-/** Under what the primary works, and so how soon it could be replaced. */
+/** Describes the primary's lease, which determines how soon a failover is possible. */
 function leaseLines({ view, status: { lease, cluster } }: Known): readonly string[] {
   const primary = view.state.primary ?? 'the primary';
   if (lease === null) {
@@ -113,7 +113,7 @@ function leaseLines({ view, status: { lease, cluster } }: Known): readonly strin
   return [`${primary} works under a lease of ${formatDuration(ttlMs)}${rest}; ${alone}.`];
 }
 
-/** Decided here, by the operator's own rules, from what its leader has seen. */
+/** Evaluates the operator's rules locally against the leading operator's observation. */
 function decisionLines({ situation, status }: Known, { paint }: Output): readonly string[] {
   const { rule, because, steps, findings } = decide(situation);
   const title =
@@ -139,5 +139,5 @@ function decisionLines({ situation, status }: Known, { paint }: Output): readonl
   ];
 }
 
-/** Reasons that only the leader knows. */
+/** Condition reasons that come from the leading operator and cannot be computed locally. */
 const FAILURES: readonly string[] = ['SpecRefused', 'StepFailed'];

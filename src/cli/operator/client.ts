@@ -1,7 +1,7 @@
 /**
- * Asks the operator's leader. Every operator listens on a unix socket in its own container and
- * passes questions on to the leader; the way to the socket is `docker exec`, so that whoever may
- * use a manager's Docker may ask, and nobody else.
+ * Client for the leading operator. Each operator listens on a Unix socket in its container and
+ * forwards requests to the leader. The socket is reached through `docker exec`, which restricts
+ * access to users of a manager's Docker daemon.
  */
 import { existsSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
@@ -17,7 +17,7 @@ import { type ClusterAnswer } from '../../operator/operator';
 import { type PageAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 
-/** An operator that has a leader answers in milliseconds. */
+/** A response normally takes milliseconds, provided that there is a leading operator. */
 const ANSWER_TIMEOUT_MS = 5_000;
 
 const SOCAT = ['socat', '-', `UNIX-CONNECT:${OPERATOR_SOCKET}`];
@@ -71,7 +71,7 @@ async function versionOf(get: (path: string) => Promise<unknown>): Promise<strin
   }
 }
 
-/** One question over a connection that is used for nothing else. */
+/** Sends one GET request over a dedicated connection, then closes the connection. */
 export async function getJson(connection: Duplex, path: string): Promise<unknown> {
   let status: number;
   let text: string;

@@ -1,4 +1,4 @@
-/** Programs in the operator's container: `docker exec`, as the Docker command does it. */
+/** Runs programs in the operator's container, like `docker exec`. */
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { OperatingError } from '../../core/errors';
@@ -10,12 +10,12 @@ import { type DockerEndpoint } from '../../adapters/swarm/endpoint';
 import { dockerError } from '../../adapters/swarm/errors';
 import { readFrames } from './frames';
 
-/** A program that is connected to the user's own streams. */
+/** A program to run, and the local streams to attach to it. */
 export interface Execution {
   readonly command: readonly string[];
-  /** `NAME=value`; everybody who may use this Docker can read it. */
+  /** `NAME=value` entries. Anyone with access to the Docker daemon can read them. */
   readonly environment: readonly string[];
-  /** Absent: that of the container. */
+  /** Defaults to the container's user. */
   readonly user?: string;
   readonly streams: ExecutionStreams;
 }
@@ -24,16 +24,16 @@ export interface ExecutionStreams {
   readonly stdin: Readable;
   readonly stdout: Writable;
   readonly stderr: Writable;
-  /** The terminal that the program gets; null when it gets none. */
+  /** The local terminal to attach, or null to run without a TTY. */
   readonly terminal: PassedTerminal | null;
 }
 
 export interface PassedTerminal {
-  /** Keys go to the program from here on, Ctrl-C included. */
+  /** Starts passing all keystrokes to the program, including Ctrl-C. */
   begin(): void;
   end(): void;
   size(): { readonly h: number; readonly w: number };
-  /** Calls back when the size has changed; returns a stop function. */
+  /** Calls `changed` on every resize. Returns a function that removes the listener. */
   resized(changed: () => void): () => void;
 }
 
@@ -50,13 +50,16 @@ export class DockerExec {
     this.#address = endpoint.address;
   }
 
-  /** A connection to a program's standard input and output; what it says on standard error is its end. */
+  /**
+   * Returns a stream connected to a program's standard input and output. If the program writes to
+   * standard error, the stream ends with that text as its error.
+   */
   async tunnel(command: readonly string[]): Promise<Duplex> {
     const { stream } = await this.#start({ Cmd: [...command] });
     return duplexOf(stream);
   }
 
-  /** Runs to the end and gives the exit code. */
+  /** Runs a program to completion and returns its exit code. */
   async run({ command, environment, streams, user }: Execution): Promise<number> {
     const { terminal, stdin, stdout, stderr } = streams;
     const Tty = terminal !== null;
@@ -87,11 +90,12 @@ export class DockerExec {
   async #start(
     options: Dockerode.ExecCreateOptions,
   ): Promise<{ readonly exec: Dockerode.Exec; readonly stream: Duplex }> {
-    // Every time anew: while somebody waits, the operator may start, die and be replaced.
+    // Look up the container on every call, because it may be replaced while a command waits.
     const container = await this.#findOperator();
     const attached = { AttachStdin: true, AttachStdout: true, AttachStderr: true };
     const Tty = options.Tty ?? false;
-    // After a refusal, too, the connection waits for input: with it this program would never end.
+    // The connection stays open even if Docker rejects the request. It must be aborted, or it would
+    // keep this process from exiting.
     const refused = new AbortController();
     const hijacked = { hijack: true, stdin: true, abortSignal: refused.signal };
     try {
@@ -115,12 +119,12 @@ export class DockerExec {
     const [container] = found;
     if (container !== undefined) return this.#engine.getContainer(container.Id);
     const sentence = `No operator runs on the manager at ${this.#address}. Start it: pgswarm install`;
-    // It may be being replaced at this moment.
+    // The error is transient because Swarm may be replacing the container.
     throw new OperatingError('transient', 'OperatorMissing', sentence);
   }
 }
 
-/** A terminal that has gone has no size. */
+/** Ignores resize errors, which occur if the terminal has already closed. */
 const ignore = (): void => undefined;
 
 function ended(stream: Duplex): Promise<void> {

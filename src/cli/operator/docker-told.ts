@@ -1,15 +1,15 @@
-/** Shows how far Docker is with an image, and says what it said when it fails. */
+/** Shows the progress of a Docker image operation, and Docker's output if it fails. */
 import { type Messages } from '../../adapters/swarm/images';
 import { amountOf, stepIn, withLayer, type Layers } from '../../core/building/progress';
 import { refusal } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgress } from '../text/progress';
 
-/** More of what a step has printed helps nobody. */
+/** Number of trailing output lines to show for a failed step. */
 const LINES_KEPT = 15;
 const NOTHING: Layers = new Map();
 
-/** `attempt` completes `… has failed`. */
+/** `attempt` names the operation in the error message, for example `Building pgswarm`. */
 export async function follow(ports: CliPorts, messages: Messages, attempt: string): Promise<void> {
   const show = createProgress(ports);
   let step: string | null = null;
@@ -40,7 +40,7 @@ interface Failure {
 function failed({ output }: CliPorts, attempt: string, failure: Failure): Error {
   const { step, said, error = '' } = failure;
   for (const line of said) output.note(`  ${line.trimEnd()}`);
-  // Docker repeats the whole command of a step, which may be a page long.
+  // Docker's error repeats the step's command, which can be very long. Keep only the exit code.
   const code = /returned a non-zero code: (\d+)/.exec(error)?.[1];
   const why = code === undefined ? error : `${step ?? 'a step'} ended with ${code}`;
   const all = [...said, error].join('\n');
@@ -48,7 +48,7 @@ function failed({ output }: CliPorts, attempt: string, failure: Failure): Error 
   return refusal('DockerFailed', `${attempt} has failed: ${why.replace(/\.?$/, '.')}${hint}`);
 }
 
-/** What Docker's words mean, and what helps. */
+/** Hints for common Docker errors. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [
     /no basic auth|unauthorized|authentication required|denied: /i,

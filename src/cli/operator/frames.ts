@@ -8,7 +8,7 @@ export type FrameStream = 'stdout' | 'stderr';
 const HEADER_BYTES = 8;
 const STDERR = 2;
 
-/** Takes the bytes as they arrive and calls back with the content of each frame, or a part of it. */
+/** Returns a chunk handler that passes each frame's payload to `found`, possibly in parts. */
 export function readFrames(
   found: (stream: FrameStream, bytes: Buffer) => void,
 ): (chunk: Buffer) => void {

@@ -1,17 +1,20 @@
 /**
- * What only the operators' leader can answer. Another one takes over within seconds when it is lost
- * or moves: who asks meanwhile is asked to wait, not to type the command again.
+ * Retries requests to the leading operator. A change of leader takes only seconds, so commands wait
+ * for it rather than fail.
  */
 import { OperatingError } from '../../core/errors';
 import { loadCluster, type Known } from '../cluster';
 import { type CliPorts } from '../ports';
 import { createProgress } from '../text/progress';
 
-/** Longer than Swarm takes to elect a leader, and an operator to follow. */
+/** Long enough for a Swarm leader election followed by an operator takeover. */
 const PATIENCE_MS = 20_000;
 const ASK_EVERY_MS = 500;
 
-/** Asks again, and says so, while nobody leads; throws what is refused, and what stays away. */
+/**
+ * Runs `question`, retrying and showing progress while there is no leading operator. Throws on a
+ * permanent error, on timeout, or on Ctrl-C.
+ */
 export async function askLeader<T>(ports: CliPorts, question: () => Promise<T>): Promise<T> {
   const deadlineMs = ports.clock.monotonicMs() + PATIENCE_MS;
   const show = createProgress(ports);
@@ -19,7 +22,7 @@ export async function askLeader<T>(ports: CliPorts, question: () => Promise<T>):
     try {
       return await question();
     } catch (error) {
-      // A container that was there a moment ago is as good as none: `stale`.
+      // `stale` can mean that the operator's container has just disappeared, so retry it too.
       const isPassing =
         error instanceof OperatingError && (error.kind === 'transient' || error.kind === 'stale');
       if (!isPassing || ports.clock.monotonicMs() >= deadlineMs) throw error;
@@ -29,7 +32,7 @@ export async function askLeader<T>(ports: CliPorts, question: () => Promise<T>):
   }
 }
 
-/** All that is known of a cluster, with what its servers have told the leader. */
+/** Loads a cluster including its instance reports, waiting for a leading operator if needed. */
 export async function loadHeard(ports: CliPorts, cluster: string): Promise<Known> {
   const known = await loadCluster(ports, cluster);
   if (known.silence === null) return known;

@@ -1,16 +1,16 @@
-/** A service's log, through the manager, wherever its containers run. */
+/** Reads a service's log from all nodes through the Swarm manager. */
 import { finished } from 'node:stream/promises';
 import { readFrames } from './frames';
 import { splitLines } from '../text/log-lines';
 import { type CliPorts, type LogOptions } from '../ports';
 
-/** The manager waits for every node that has run the service, also for one that does not answer. */
+/** Idle timeout. The manager waits for every node that ran the service, even unreachable ones. */
 const SILENT_MS = 10_000;
 const NOT_WHOLE = 'A node has not answered: lines may be missing.';
 
 /**
- * Calls back with each line; ends with the log, or with Ctrl-C. A log that is not followed ends as well when
- * nothing has come for `silentMs`, with a note.
+ * Calls `found` for each line until the log ends or the user presses Ctrl-C. When not following the
+ * log, it also stops, with a warning, after `silentMs` without data.
  */
 export async function followLog(
   { connect, signal, output }: CliPorts,
@@ -43,7 +43,7 @@ export async function followLog(
   if (silence.signal.aborted) output.note(`${service}: ${NOT_WHOLE}`);
 }
 
-/** The end of it, as it was written. */
+/** Returns the last `tail` lines of the log, unformatted. */
 export async function readLog(ports: CliPorts, service: string, tail: number): Promise<string> {
   const lines: string[] = [];
   await followLog(ports, service, { isFollowed: false, tail }, (line) => void lines.push(line));

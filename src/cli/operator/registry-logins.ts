@@ -1,4 +1,4 @@
-/** What `docker login` knows of the registries that operators and servers come from. */
+/** Finds the `docker login` credentials for the registries of the operator and server images. */
 import { headerOf, loginOf, type Credentials } from '../../adapters/registry-credentials';
 import { secretFor } from '../../adapters/registry-secrets';
 import { messageOf } from '../../core/errors';
@@ -9,18 +9,21 @@ import { type ServiceSpec } from '../../core/installation/service-spec';
 import { type CliPorts } from '../ports';
 
 export interface Logins {
-  /** For the header X-Registry-Auth; null: none are known. */
+  /** Returns the X-Registry-Auth header value, or null if there are no credentials. */
   authFor(image: string): string | null;
-  /** The operators' service with them, for the services that they make themselves. */
+  /**
+   * Adds the credentials to the operator service as secrets. The operators need them for the
+   * services that they create.
+   */
   keptIn(spec: ServiceSpec, secrets: Secrets): Promise<ServiceSpec>;
 }
 
-/** `image` is that of the operators; those of the servers are looked up. */
+/** `image` is the operator image. The server images are looked up in the Swarm. */
 export async function findLogins(ports: CliPorts, image: string): Promise<Logins> {
   const installation = ports.connect().installation();
   const registries = registriesOf([image, ...(await installation.serverImages())]);
   const known = new Map<string, Credentials>();
-  // One after the other: a keychain may ask its owner.
+  // Look up one registry at a time, because a credential helper may prompt the user.
   for (const registry of registries) {
     const found = await find(ports, registry);
     if (found !== null) known.set(registry, found);
@@ -41,7 +44,7 @@ export async function findLogins(ports: CliPorts, image: string): Promise<Logins
   };
 }
 
-/** Without them an image that is open to all, or on the nodes already, is as good. */
+/** A failed lookup is not fatal, because the image may be public or already on the nodes. */
 async function find({ output }: CliPorts, registry: string): Promise<Credentials | null> {
   try {
     return await loginOf(registry);

@@ -1,4 +1,4 @@
-/** The Swarm of this environment: its manager's Docker, and through that the operator. */
+/** Accesses the Swarm and the operator through the Docker daemon that the environment selects. */
 import { performance } from 'node:perf_hooks';
 import { OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
@@ -34,11 +34,11 @@ export function openSwarm(endpoint = findDocker()): SwarmAccess {
   };
 }
 
-/** As if DOCKER_HOST named it: what else is set for Docker holds there, too. */
+/** Creates a client as if DOCKER_HOST were `address`. All other Docker settings still apply. */
 const at = (address: string): Docker =>
   new Docker(findDocker({ ...process.env, DOCKER_HOST: address }));
 
-/** Of the services only our own: what others run on this Swarm is not ours to show. */
+/** Lists the Docker queries for a support bundle. Unrelated services are excluded for privacy. */
 function factsOf(docker: Docker, cluster: string): readonly Fact[] {
   const ofCluster = { filters: { label: [`${CLUSTER_LABEL}=${cluster}`] } };
   const ofOperator = { filters: { name: [OPERATOR_SERVICE] } };

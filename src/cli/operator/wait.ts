@@ -1,4 +1,4 @@
-/** Waits until the operators run, and tells how far Swarm is. */
+/** Waits for a rollout of the operator service and shows its progress. */
 import { messageOf, OperatingError } from '../../core/errors';
 import { isLocal, loginFor } from '../../core/swarm/image-name';
 import {
@@ -14,17 +14,17 @@ import { createPatience } from '../wait';
 
 export interface OperatorsWait {
   readonly seconds: number;
-  /** Ids of the tasks from before the change: what has become of them does not count. */
+  /** IDs of the tasks that existed before the change. Their failures are ignored. */
   readonly known: ReadonlySet<string>;
   readonly isFirst: boolean;
   readonly image: string;
 }
 
 const LOOK_EVERY_MS = 500;
-/** Swarm itself watches a new container for so long before it goes on with the next one. */
+/** How long the operators must stay running. Matches Swarm's update monitoring period. */
 const LASTING_MS = 5_000;
 
-/** Returns when all run; throws with what Swarm says when they do not. */
+/** Returns once all operators are running. Otherwise throws with the error from Swarm. */
 export async function waitForOperators(ports: CliPorts, wait: OperatorsWait): Promise<void> {
   const { clock } = ports;
   const startedMs = clock.monotonicMs();
@@ -39,7 +39,8 @@ export async function waitForOperators(ports: CliPorts, wait: OperatorsWait): Pr
     if (runningSinceMs !== null && nowMs - runningSinceMs >= LASTING_MS) return;
     show(progress.sentence);
     const refused = trouble === null ? null : { reason: 'OperatorsFail', message: trouble };
-    // Node by node passes by itself: the next operator waits until the one before has let go of its port.
+    // An error that moves from node to node is temporary: each new operator has to wait for its
+    // predecessor to release the port.
     const problem = patience(refused, trouble ?? '');
     if (problem !== null) throw stuck(problem.message, wait);
     if (nowMs - startedMs >= wait.seconds * 1000) {
@@ -54,7 +55,7 @@ export async function waitForOperators(ports: CliPorts, wait: OperatorsWait): Pr
 
 interface Seen {
   readonly progress: Progress;
-  /** What is against it, unless that passes by itself. */
+  /** The task error that blocks the rollout, or null if none needs attention. */
   readonly trouble: string | null;
 }
 
@@ -69,13 +70,13 @@ async function look(ports: CliPorts, { known }: OperatorsWait): Promise<Seen> {
     const isGoingBack = service.update?.state === 'rollback_started';
     return { progress, trouble: isGoingBack ? null : presentTroubleIn(tasks, known) };
   } catch (error) {
-    // Swarm may be without a leader for a moment, above all while managers are busy.
+    // Swarm can briefly lose its leader, especially while the managers are busy.
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
     return { progress: { kind: 'waiting', sentence: messageOf(error) }, trouble: null };
   }
 }
 
-// ── why not ──────────────────────────────────────────────────────────────────────────────────
+// ── error messages ───────────────────────────────────────────────────────────────────────────
 
 const GOES_ON = 'Swarm goes on; see: docker service ps pgswarm_operator';
 const GO_BACK = 'Go back to those from before: docker service rollback pgswarm_operator';

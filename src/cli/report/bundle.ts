@@ -1,4 +1,4 @@
-/** What goes into a report, piece by piece: one that cannot be had says why in its place. */
+/** Collects a support bundle. A file that cannot be collected contains the error instead. */
 import { messageOf, OperatingError } from '../../core/errors';
 import { serviceName, OPERATOR_SERVICE } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
@@ -20,13 +20,13 @@ interface Piece {
 
 export interface Bundle {
   readonly files: readonly TarFile[];
-  /** What could not be had, each with the reason. */
+  /** The files that could not be collected, each with the reason. */
   readonly missing: readonly string[];
 }
 
-/** `npm run replay` decides all of it again. */
+/** The input from which `npm run replay` reproduces the operator's decisions. */
 const RECORDINGS = 'recordings.jsonl';
-/** Lines from the end of each log. */
+/** Number of lines to include from the end of each log. */
 const LOG_LINES = 2_000;
 
 export async function collectBundle(ports: CliPorts, cluster: string): Promise<Bundle> {
@@ -50,22 +50,25 @@ export async function collectBundle(ports: CliPorts, cluster: string): Promise<B
 
 function textOf(path: string, value: unknown): string {
   if (typeof value === 'string') return `${value.trimEnd()}\n`;
-  // Megabytes: each on a line of its own.
+  // Recordings can take megabytes, so write one per line without indentation.
   const isLines = path === RECORDINGS && Array.isArray(value);
   return isLines ? value.map((each) => `${JSON.stringify(each)}\n`).join('') : `${json(value)}\n`;
 }
 
-/** To be recognised wherever they stand; they go nowhere else. */
+/** Fetches secrets only so that they can be redacted wherever they appear. */
 async function knownSecrets(ports: CliPorts, cluster: string): Promise<readonly string[]> {
   try {
     return [(await ports.connect().operator.credentials(cluster)).password];
   } catch {
-    // Without an operator nothing has the password but the instances themselves.
+    // Without an operator, the CLI has no way to get the password.
     return [];
   }
 }
 
-/** A Swarm without a leader answers almost nothing: then that is what the report says. */
+/**
+ * Lists the files to collect. If the Swarm has no leader, most queries fail, and the bundle records
+ * those errors.
+ */
 async function piecesOf(ports: CliPorts, cluster: string): Promise<readonly Piece[]> {
   const access = ports.connect();
   const record = await unlessTransient(async () => (await readSpec(access.store, cluster)).value);
@@ -92,7 +95,7 @@ async function piecesOf(ports: CliPorts, cluster: string): Promise<readonly Piec
 
 function specPieces({ document, ...provenance }: SpecRecord): readonly Piece[] {
   return [
-    // Hidden before it is text: in YAML a value may span lines.
+    // Redact before serializing, because a YAML value can span several lines.
     piece('spec.yaml', () => Promise.resolve(serialised(redactValue(document, []), 'yaml'))),
     piece('spec.json', () => Promise.resolve(provenance)),
   ];
@@ -109,13 +112,13 @@ async function unlessTransient<T>(look: () => Promise<T>): Promise<T | null> {
   }
 }
 
-/** Several pieces are of one look. */
+/** Memoizes a query so that several files share its result. */
 function once<T>(look: () => Promise<T>): () => Promise<T> {
   let seen: Promise<T> | null = null;
   return () => (seen ??= look());
 }
 
-/** What a command prints, instead of printing it. */
+/** Runs a command and captures its output. */
 async function printed(
   ports: CliPorts,
   command: (ports: CliPorts) => Promise<unknown>,

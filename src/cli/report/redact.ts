@@ -1,15 +1,18 @@
-/** Takes what is secret out of what leaves the house: by the names of fields, and by how it is written. */
+/** Redacts secrets from support bundles, based on field names and text patterns. */
 
 export const HIDDEN = '[hidden]';
 
-/** Fields and parameters whose value is nobody's business; `passfile` is a path, and stays. */
+/** Names of fields and parameters with secret values. `passfile` is only a path and is kept. */
 const SECRET_NAME =
   /pass(?:word|phrase|wd)|secret(?!name|id|s?$)|radiussecrets|token|(?:control|root|private)_?key|conninfo/i;
 
 const NAMES = String.raw`passw(?:or)?d|passphrase(?:_command)?|pass|secrets?|token|(?:secret|access|api|account|encryption|private)[_-]?(?:access[_-]?)?key`;
-/** In JSON within JSON the quotes are escaped. */
+/** The separator between name and value. Quotes are escaped in JSON nested in a JSON string. */
 const EQUALS = String.raw`\\?["']?\s*[=:]\s*`;
-/** Doubled quotes: primary_conninfo = 'password=''x'''. The last is bare, or was cut off. */
+/**
+ * Value syntaxes. The first matches doubled quotes, as in primary_conninfo = 'password=''x'''. The
+ * last matches an unquoted or truncated value.
+ */
 const VALUES = [
   String.raw`''[^']+''`,
   String.raw`'(?:[^'\\]|\\.|'')*'`,
@@ -18,18 +21,19 @@ const VALUES = [
   String.raw`["']?[^\s,;&"'}\\]+`,
 ].join('|');
 
-/** In text: the part before the secret stays, as `$1`. */
+/** Patterns and replacements for free text. `$1` preserves the text before the secret. */
 const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
   // libpq, LDAP, environment: password=x, PGPASSWORD: "x", ldapbindpasswd='x', AWS_SECRET_ACCESS_KEY=x
   [new RegExp(`(\\b\\w*(?:${NAMES})${EQUALS})(?:${VALUES})`, 'gi'), `$1${HIDDEN}`],
   // SQL: PASSWORD 'x', PASSWORD $$x$$
   [/(\bpassword\s+)(?:E?'(?:[^']|'')*'|\$(\w*)\$[\s\S]*?\$\2\$)/gi, `$1${HIDDEN}`],
-  // What applications bind to their statements, as PostgreSQL logs it: parameters: $1 = 'x', $2 = '7'
+  // Bind parameters in the PostgreSQL log: parameters: $1 = 'x', $2 = '7'
   [
     /(\bparameters: )\$1 = (?:'(?:[^']|'')*'|NULL)(?:, \$\d+ = (?:'(?:[^']|'')*'|NULL))*/gi,
     `$1${HIDDEN}`,
   ],
-  // postgres://user:x@host, http://user:x@proxy; over HTTP, a user without a password is a token
+  // URLs: postgres://user:x@host, http://user:x@proxy. In an HTTP URL, a user name without a
+  // password is treated as a token.
   [/(\b[a-z][a-z+.-]*:\/\/[^\s:/@]*:)(?!\d{1,5}\/)[^\s"']+(?=@)/gi, `$1${HIDDEN}`],
   [/(\bhttps?:\/\/)[^\s:/@"']+(?=@)/gi, `$1${HIDDEN}`],
   [/(\bauthorization\\?["']?\s*[=:]\s*\\?["']?\w+\s+)[^\s"'\\]+/gi, `$1${HIDDEN}`],
@@ -39,7 +43,7 @@ const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
   [/-----BEGIN ([A-Z ]*PRIVATE KEY)-----[\s\S]*?(?:-----END \1-----|$)/g, HIDDEN],
 ];
 
-/** `known` are secrets that are known as such, wherever they stand. */
+/** Redacts everything that matches a pattern, and every occurrence of the `known` secrets. */
 export function redactText(text: string, known: readonly string[]): string {
   const hidden = known
     .filter((secret) => secret !== '')
@@ -47,7 +51,7 @@ export function redactText(text: string, known: readonly string[]): string {
   return SECRET_TEXT.reduce((rest, [pattern, by]) => rest.replaceAll(pattern, by), hidden);
 }
 
-/** The same value without what its fields' names, or its texts, give away. */
+/** Recursively redacts fields with secret names, and secrets within strings. */
 export function redactValue(value: unknown, known: readonly string[]): unknown {
   if (typeof value === 'string') return redactText(value, known);
   if (Array.isArray(value)) return value.map((each) => redactValue(each, known));
@@ -60,6 +64,6 @@ export function redactValue(value: unknown, known: readonly string[]): unknown {
   );
 }
 
-/** A number or a list under such a name is a count, or has names of its own. */
+/** Only strings are secret. A number is a count, and nested values are checked separately. */
 const isSecret = (name: string, value: unknown): boolean =>
   typeof value === 'string' && SECRET_NAME.test(name);

@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { tarStream } from '../../adapters/files/tar';
 
 export interface TarFile {
-  /** With slashes. */
+  /** Path within the archive, separated by forward slashes. */
   readonly path: string;
   readonly text: string;
 }

@@ -1,7 +1,7 @@
-/** The same connection, written as each client wants it. */
+/** Formats connection settings for different client libraries. */
 import { connectionUri, plainUri, SESSION_ATTRIBUTES, type UriParts } from './uri';
 
-/** `isOneAddress`: an endpoint, which decides itself where a client gets. */
+/** `isOneAddress` is true for an endpoint, which selects the server on the client's behalf. */
 export type FormParts = UriParts & { readonly isOneAddress: boolean };
 
 export const FORMS = {
@@ -13,7 +13,7 @@ export const FORMS = {
 } as const;
 export type Form = keyof typeof FORMS;
 
-/** What libpq reads from the environment (manual: "Environment Variables"). */
+/** libpq environment variables (PostgreSQL manual, "Environment Variables"). */
 function env(parts: FormParts): string {
   const { owner, password, database, role, isOneAddress } = parts;
   const { hosts, ports } = placesOf(parts);
@@ -29,7 +29,7 @@ function env(parts: FormParts): string {
   ].join('\n');
 }
 
-/** PgJDBC wants the role and its password behind the question mark. */
+/** PgJDBC expects the user name and password as query parameters. */
 function jdbc(parts: FormParts): string {
   const { owner, password, role, isOneAddress } = parts;
   const target = role === 'rw' ? 'primary' : 'preferSecondary';
@@ -83,7 +83,7 @@ function placesOf({ hosts }: FormParts): { readonly hosts: string; readonly port
   };
 }
 
-/** A database may have any name. */
+/** Quotes an Npgsql value if necessary, since a database name can contain any character. */
 const valueOf = (text: string): string =>
   /^[\w.-]*$/u.test(text) ? text : `"${text.replaceAll('"', '""')}"`;
 const pythonText = (text: string): string =>

@@ -1,4 +1,4 @@
-/** A command with everything that people read about it; its arguments and options come after. */
+/** Creates a command with its help text. The caller adds the arguments and options. */
 import { Command } from 'commander';
 import { COMMANDS } from './descriptions';
 

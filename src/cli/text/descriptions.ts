@@ -1,4 +1,4 @@
-/** What people read about each command: in its help, in the list of commands, in the reference. */
+/** Command descriptions, used in the help, the command list and the reference. */
 
 export interface Description {
   readonly does: string;

@@ -1,4 +1,4 @@
-/** What a spec promises, for people: a small table and three sentences. */
+/** Formats the write downtime, data loss and disk usage to expect from a spec. */
 import { type Expectations, type Fault } from '../../core/spec/expectations';
 import { type View } from '../../core/situation';
 import { fold, table, type Paint } from './output';
@@ -34,12 +34,12 @@ export function expectationsText(expected: Expectations, paint: Paint): string {
 
 const indented = (text: string): string => text.replaceAll(/^/gm, '  ');
 
-/** `0.4 s`, `17 s`. */
+/** Formats a duration as `0.4 s` or `17 s`. */
 export function secondsText(ms: number): string {
   return `${ms < 10_000 ? (ms / 1000).toFixed(1) : Math.round(ms / 1000)} s`;
 }
 
-/** Of the data volumes that report, the size of the smallest. */
+/** Returns the smallest reported data volume size in bytes, or null if none was reported. */
 export function smallestDataVolume({ servers }: View): number | null {
   const sizes = servers.flatMap(({ report }) => report?.dataVolume?.sizeBytes ?? []);
   return sizes.length === 0 ? null : Math.min(...sizes);

@@ -1,11 +1,11 @@
-/** What a promotion would lose, as far as anybody knows: said before a person accepts it. */
+/** Describes the data that a promotion may lose, before the user accepts the loss. */
 import { knownEnd, receivedBy } from '../../core/failover/candidates';
 import { lagBytes, type Lsn } from '../../core/postgres/lsn';
 import { type ServerView, type View } from '../../core/situation';
 import { refusal } from '../exit';
 import { ago, sizeText } from './quantity-text';
 
-/** In sentences, one each; refuses when the server's own position is not known. */
+/** Returns the statements of the warning. Throws if the target's received LSN is unknown. */
 export function expectedLoss(view: View, target: ServerView): readonly string[] {
   const received = receivedBy(target);
   const primary = view.state.primary ?? 'the primary';
@@ -36,7 +36,7 @@ function heardText({ primary, nowMs, situation }: View, name: string): string {
   return `${name} was last heard ${ago(since, new Date(situation.now))} ago.`;
 }
 
-/** With synchronous replication a server may be known to have everything that matters. */
+/** States whether synchronous replication guarantees that `server` has all acknowledged commits. */
 function guaranteeOf({ state }: View, server: string): readonly string[] {
   const set = state.sync.guaranteed;
   if (set === null) return [];

@@ -1,11 +1,11 @@
-/** The ledger of what failovers have lost, and restores have left behind, for people. */
+/** Formats the ledger of data lost in failovers or discarded by restores. */
 import { type Divergence } from '../../core/protocol';
 import { type Loss, type LastChange } from '../../core/state';
 import { type Status } from '../../core/status';
 import { ago, sizeText } from './quantity-text';
 import { lossVerdict } from '../../core/failover/data-loss';
 
-/** Those before them are in `-o json`. */
+/** Number of entries to show. Older entries are available with `-o json`. */
 const LINES_MAX = 3;
 
 /** One line for each loss, newest last. */
@@ -35,7 +35,7 @@ function headingOf({ measured, isGivenUp, isUnacknowledged }: Loss): string {
   return measured === null ? 'loss unknown' : 'lost';
 }
 
-/** What a switchover or failover lost, in a few words. */
+/** Summarizes the data loss of a switchover or failover. */
 export function lossSummary(change: LastChange): string {
   const size = sizeText(change.lostBytes);
   switch (lossVerdict(change)) {

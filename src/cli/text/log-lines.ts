@@ -1,4 +1,4 @@
-/** The servers' log lines, for people. */
+/** Formats server log lines for display. */
 import { type Paint, type Tone } from './output';
 
 const TONES: Readonly<Record<string, Tone>> = { error: 'bad', warn: 'warn', debug: 'dim' };
@@ -6,7 +6,7 @@ const TONES: Readonly<Record<string, Tone>> = { error: 'bad', warn: 'warn', debu
 /** Fields that are the same on every line of a server. */
 const SAID_ELSEWHERE: readonly string[] = ['cluster', 'server', 'component', 'node'];
 
-/** Puts chunks together to lines; `flush` gives the last one, which has no end. */
+/** Splits a stream of chunks into lines. `flush` emits a final unterminated line. */
 export function splitLines(found: (line: string) => void): {
   readonly push: (chunk: Buffer) => void;
   readonly flush: () => void;
@@ -27,7 +27,7 @@ export function splitLines(found: (line: string) => void): {
   };
 }
 
-/** One of our JSON lines made readable; any other line as it is. */
+/** Formats a pgswarm JSON log line. Returns any other line unchanged. */
 export function readableLine(line: string, paint: Paint): string {
   const fields = parse(line);
   if (fields === null) return line;

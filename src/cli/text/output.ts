@@ -1,4 +1,4 @@
-/** The one place that prints: lines, tables, colour, JSON, questions. */
+/** All CLI output: text, tables, colour, JSON and prompts. */
 import { createInterface } from 'node:readline/promises';
 import { styleText } from 'node:util';
 import Table from 'cli-table3';
@@ -8,20 +8,20 @@ import { ignoreAbort } from '../../adapters/abort';
 export type Tone = 'good' | 'warn' | 'bad' | 'dim' | 'strong';
 
 export interface Output {
-  /** Whether a person is likely to read what is printed. */
+  /** Whether standard output is a terminal. */
   readonly isTerminal: boolean;
-  /** Results: standard output. */
+  /** Prints a result to standard output. */
   readonly print: (text: string) => void;
-  /** Everything beside the result: reasons, progress, advice. Standard error. */
+  /** Prints errors, progress and hints to standard error. */
   readonly note: (text: string) => void;
-  /** Shows `text` in place of what was shown before; only on a terminal. */
+  /** Clears the screen and prints `text`. Use only on a terminal. */
   readonly redraw: (text: string) => void;
-  /** null when nobody is there to answer. */
+  /** Prompts the user. Returns null if standard input is not a terminal. */
   readonly ask: (question: string) => Promise<string | null>;
   readonly paint: Paint;
 }
 
-/** Gives a text a colour, or leaves it as it is. */
+/** Colours text, or returns it unchanged if colour is disabled. */
 export type Paint = (tone: Tone, text: string) => string;
 
 const STYLES: Readonly<Record<Tone, Parameters<typeof styleText>[0]>> = {
@@ -37,7 +37,7 @@ const coloured: Paint = (tone, text) => styleText(STYLES[tone], text, { validate
 
 const CLEAR_SCREEN = '\u001b[H\u001b[2J';
 
-/** The terminal, or whatever standard output and standard error are. */
+/** Creates an `Output` on the standard streams of this process. */
 export function standardOutput(environment = process.env): Output {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdout.isTTY;
@@ -60,17 +60,17 @@ export function standardOutput(environment = process.env): Output {
 }
 
 /**
- * What servers log, and what people write into files, may hold control characters, which could make a
- * terminal show something else than what is there. Colours stay.
+ * Escapes control characters, except for tabs, newlines and colour sequences. Server logs and
+ * cluster files could otherwise make the terminal display misleading output.
  */
 export const harmless = (text: string): string =>
   text.replaceAll(
-    // eslint-disable-next-line no-control-regex -- control characters are what is looked for
+    // eslint-disable-next-line no-control-regex -- matching control characters is intended
     /\u001b(?!\[\d+m)|[\u0000-\u0008\u000b-\u001a\u001c-\u001f\u007f-\u009f]/g,
     (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
   );
 
-/** Ctrl-C and Ctrl-D are an answer, too: an empty one. */
+/** Ctrl-C and Ctrl-D produce an empty answer. */
 async function askTerminal(question: string): Promise<string> {
   const prompt = createInterface({ input: process.stdin, output: process.stderr });
   const left = new AbortController();
@@ -85,23 +85,23 @@ async function askTerminal(question: string): Promise<string> {
   }
 }
 
-/** Sentences are folded at this width, and at a narrower terminal's own. */
+/** Text wraps at this width, or at the terminal width if that is smaller. */
 const WIDTH_MAX = 80;
 const WIDTH_MIN = 20;
 const GAP = 2;
 
-/** Of the terminal; what no terminal reads is cut by nobody. One program has one terminal. */
+/** The terminal width, or Infinity without a terminal. Global because a process has only one. */
 let terminalColumns = Infinity;
 const foldedAt = (): number => Math.min(WIDTH_MAX, terminalColumns);
 
-/** From now on for a terminal of this width; Infinity: for none. */
+/** Sets the terminal width for subsequent output. Infinity means no terminal. */
 export function fitTo(columns: number): void {
   terminalColumns = Math.max(columns, WIDTH_MIN);
 }
 
 /**
- * Columns without borders; the column `wide` is folded so that a line has at most 80 characters. Where
- * the terminal is too narrow for that, each row becomes a paragraph.
+ * Formats a table without borders. The column at index `wide` wraps to keep lines within 80
+ * characters. If the table is wider than the terminal, each row is printed as a paragraph.
  */
 export function table(
   head: readonly string[],
@@ -149,7 +149,7 @@ function stacked(head: readonly string[], rows: readonly (readonly string[])[]):
     .join('\n\n');
 }
 
-// eslint-disable-next-line no-control-regex -- colours are control characters
+// eslint-disable-next-line no-control-regex -- colour sequences start with a control character
 const COLOUR = /\u001b\[\d+m/g;
 const printedLength = (text: string): number => text.replaceAll(COLOUR, '').length;
 
@@ -163,17 +163,15 @@ const NO_BORDERS = Object.fromEntries(
 ) as Record<string, string>;
 Object.assign(NO_BORDERS, { mid: '', 'mid-mid': '', middle: '' });
 
-/** What `-o` may ask for. */
+/** The values of the `-o` option. */
 export type Format = 'json' | 'yaml';
 
-/** As `-o json` or `-o yaml` prints it. */
 export const serialised = (value: unknown, format: Format): string =>
   format === 'json' ? json(value) : dump(JSON.parse(json(value))).trimEnd();
 
-/** As `-o json` prints it. */
 export const json = (value: unknown): string => JSON.stringify(value, null, 2);
 
-/** Breaks a sentence into lines of at most 80 characters, or the terminal's width, each indented. */
+/** Indents text and wraps it at 80 characters, or at the terminal width if that is smaller. */
 export function fold(text: string, indent: number): string {
   const lines = [''];
   for (const word of text.split(' ')) {

@@ -1,10 +1,10 @@
-/** Says what happens while something is waited for: once, not again for every figure in it. */
+/** Prints progress messages while a command waits, and suppresses repetitions. */
 import { type CliPorts } from '../ports';
 
-/** A figure that has changed is shown again after this long. */
+/** Minimum interval between messages that differ only in their numbers. */
 const REPEAT_MS = 10_000;
 
-/** Takes every sentence there is, and shows those that are news, each with the time since the start. */
+/** Returns a function that prints each new message with the elapsed time. */
 export function createProgress({ output, clock }: CliPorts): (sentence: string) => void {
   const startedMs = clock.monotonicMs();
   let shown = '';
@@ -20,7 +20,7 @@ export function createProgress({ output, clock }: CliPorts): (sentence: string) 
   };
 }
 
-/** Without its figures. */
+/** Masks the numbers in a message for comparison. */
 const gist = (sentence: string): string => sentence.replaceAll(/\b\d+\b/g, '#');
 
 const sinceStart = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(5)} s`;

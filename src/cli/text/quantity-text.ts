@@ -1,4 +1,4 @@
-/** Sizes and ages as people say them. */
+/** Formats sizes and ages for display. */
 
 const SIZES = [
   [1024 ** 3, 'GB'],
@@ -6,7 +6,7 @@ const SIZES = [
   [1024, 'kB'],
 ] as const;
 
-/** `812 B`, `4.1 kB`, `80.0 MB`: one decimal is enough to see how much it is. */
+/** Formats a size as `812 B`, `4.1 kB` or `80.0 MB`. */
 export function sizeText(bytes: number): string {
   const [unit, name] = SIZES.find(([size]) => bytes >= size) ?? [1, 'B'];
   return unit === 1 ? `${bytes} B` : `${(bytes / unit).toFixed(1)} ${name}`;
@@ -18,7 +18,7 @@ const UNITS = [
   [60, 'min'],
 ] as const;
 
-/** `7 s`, `3 min`, `5 h`, `2 d`: how long since. */
+/** Formats the elapsed time as `7 s`, `3 min`, `5 h` or `2 d`. */
 export function ago(since: string, now: Date): string {
   const seconds = Math.max(0, Math.round((now.getTime() - Date.parse(since)) / 1000));
   const [unit, name] = UNITS.find(([size]) => seconds >= size) ?? [1, 's'];

@@ -1,4 +1,4 @@
-/** Replication for people, as PostgreSQL sees it: where each standby is, and how long WAL takes to get there. */
+/** Formats each standby's LSNs and replication lag, as reported by PostgreSQL. */
 import { POSITION_NAMES, type ReplicationStatus } from '../../core/replication/seen-from-upstream';
 import { type ServerStatus, type Status } from '../../core/status';
 import { fold, table, type Paint } from './output';
@@ -36,7 +36,7 @@ const standbyTable = (standbys: readonly ServerStatus[]): string =>
   );
 const STATE_COLUMN = 2;
 
-/** What concerns the standby as a whole stands in its first row. */
+/** Returns one row per WAL position. Only the first row has the per-standby columns. */
 function rowsOf(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
   const { from, state, synchronous, positions } = replication;
   const about = [name, from, state, synchronous === undefined ? '-' : WAITING[synchronous]];

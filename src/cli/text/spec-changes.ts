@@ -1,4 +1,4 @@
-/** What differs between two specs, by the names of the fields as the user writes them. */
+/** Lists the differences between two specs, using the field names of the cluster file. */
 import { specDifferences, type Difference } from '../../core/spec/compare';
 import { effectOf } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
@@ -6,11 +6,11 @@ import { describeOrder } from '../../core/restore/bootstrap';
 import { type Amounts, type LateSpec, type NodeSelector, type Spec } from '../../core/spec/spec';
 
 export interface SpecChange extends Difference {
-  /** Of a parameter: what brings it into force. */
+  /** For a PostgreSQL parameter, how the change takes effect. */
   readonly effect?: string;
 }
 
-/** In the order of the new spec's fields, then what is gone. */
+/** Returns the changes in the field order of the new spec, followed by removed fields. */
 export function specChanges(before: Spec, after: Spec): readonly SpecChange[] {
   const old = new Map(fieldsOf(before));
   const fields = new Map(fieldsOf(after));

@@ -1,4 +1,4 @@
-/** A status for people: at most 80 columns, what is wrong named after what is. */
+/** Formats a status for 80 columns, with the current state first and problems after it. */
 import { bestWindow, type WindowPoint } from '../../core/archive/window-report';
 import { describeCommit } from '../../core/git/source';
 import { offSiteSummary } from '../../core/remote/summary';
@@ -13,11 +13,11 @@ import { ago, sizeText } from './quantity-text';
 
 export interface StatusView {
   readonly status: Status;
-  /** Why nothing is known of the servers; null when the operator has answered. */
+  /** Why the operator could not be queried for reports, or null if it responded. */
   readonly silence: string | null;
 }
 
-/** The whole of one cluster. */
+/** Formats the full status of one cluster. */
 export function statusText({ status, silence }: StatusView, now: Date, paint: Paint): string {
   const problems = conditionLines(status, now, paint);
   return [
@@ -34,11 +34,11 @@ export function statusText({ status, silence }: StatusView, now: Date, paint: Pa
   ].join('\n');
 }
 
-/** With a blank line before it, when there is anything in it. */
+/** Wraps the lines and, if there are any, adds a blank line before them. */
 const paragraph = (lines: readonly string[]): readonly string[] =>
   lines.length === 0 ? [] : ['', ...lines.map((line) => fold(line, 2).trimStart())];
 
-/** What people have done, what commits wait for, and how far back there is a way. */
+/** Returns notes on user actions, replication, the recovery window and similar details. */
 function remarks(status: Status, now: Date): readonly string[] {
   const { cluster, pause, request, synchronous, rehearsalUnderWay, lastDrill } = status;
   return [
@@ -70,7 +70,7 @@ function remarks(status: Status, now: Date): readonly string[] {
 const endpointText = ({ endpoints = [] }: Status): readonly string[] =>
   endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
 
-/** Of standbys that are to follow another one. */
+/** Shows the current upstream of each cascading standby. */
 const followsText = ({ servers }: Status): readonly string[] =>
   servers.flatMap(({ name, follows }) => {
     if (follows === undefined) return [];
@@ -83,7 +83,7 @@ const heldText = ({ servers }: Status): readonly string[] =>
     replayHeldBy === undefined ? [] : [`${name} replays nothing: ${replayHeldBy}`],
   );
 
-/** Of what a server allows: from here on it is worth a word. */
+/** Connection usage is shown once it reaches this fraction of a server's limit. */
 const CONNECTIONS_MANY = 0.9;
 
 const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
@@ -94,7 +94,7 @@ const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
     return [`connections: ${used} of ${allowed} on ${name} are in use${way}`];
   });
 
-/** The commit behind what is in force; or who has applied something else since. */
+/** Shows the commit of the current spec, or the user who has overridden it with `apply`. */
 function sourceText({ source, followed }: Status, now: Date): readonly string[] {
   if (source.kind === 'git') {
     const { path, commit } = source;
@@ -127,7 +127,7 @@ const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
         `failover: up to 20s longer if ${node} is lost, which also leads the Swarm; pgswarm install --move-swarm-lead prevents that`,
       ];
 
-/** One line, of the archive that leads furthest. */
+/** Shows the best recovery window among the servers' archives. */
 function recoveryText({ cluster, servers }: Status, now: Date): readonly string[] {
   const best = bestWindow(servers.flatMap(({ archive }) => archive?.recoveryWindow ?? []));
   if (best === null) return [];
@@ -143,7 +143,7 @@ function recoveryText({ cluster, servers }: Status, now: Date): readonly string[
   ];
 }
 
-/** It is looked at once a second. */
+/** Smaller archive lag is not shown, because it is sampled only once a second. */
 const BEHIND_SHOWN_MS = 5000;
 
 function archivesText({ servers }: Status): readonly string[] {
@@ -171,7 +171,7 @@ function offSiteText({ offSite }: Status): readonly string[] {
   return offSite === undefined ? [] : [`off site: ${offSiteSummary(offSite)}`];
 }
 
-/** What is the matter with one that stands still is said by the condition. */
+/** Summarizes each subscription. The cause of a stall is shown in the condition instead. */
 const subscriptionsText = ({ subscriptions = [] }: Status): readonly string[] =>
   subscriptions.map(({ name, tables, copied, copiedBytes, lagBytes, ...each }) => {
     const { errors, problem, lacksSince } = each;
@@ -233,7 +233,7 @@ function header(status: Status, paint: Paint): string {
     `timeline ${timeline ?? 'unknown'}`,
     `generation ${generation}`,
   ];
-  // A fact is never torn apart.
+  // Non-breaking spaces keep each item on one line.
   const whole = facts.map((fact) => fact.replaceAll(' ', '\u00a0')).join(' · ');
   const line = `${paint('strong', cluster)}  ${paint(PHASE_TONES[phase], phase)}  ${whole}`;
   return fold(line, 2).trimStart().replaceAll('\u00a0', ' ');
@@ -271,14 +271,14 @@ function changeText(change: LastChange, now: Date): string {
   return `last change: ${[what, `${ago(change.at, now)} ago`, ...facts].join(', ')}`;
 }
 
-/** What happened, then how long writes were away, and what was lost. */
+/** Describes a primary change, followed by its write downtime and data loss. */
 export function changeFacts(change: LastChange): readonly string[] {
   const { kind, from, to, writeGapMs, areCommitsWaiting } = change;
   const moved = from === null ? to : `${from} → ${to}`;
   const goesOn = areCommitsWaiting === true ? ', and commits wait for a standby still' : '';
   const gap = writeGapMs === null ? [] : [`write gap ${Math.round(writeGapMs)} ms${goesOn}`];
   const isFirst = kind === 'initialised' || kind === 'adopted';
-  // What is newer than the point was given up on purpose; the ledger counts it.
+  // A restore deliberately discards the data after its target. The ledger shows the amount.
   const lost = isFirst || kind === 'restore' ? [] : [lossSummary(change)];
   return [`${kind} ${moved}`, ...gap, ...lost];
 }

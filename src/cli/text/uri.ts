@@ -4,7 +4,7 @@ export type SessionRole = 'rw' | 'ro';
 
 export interface UriParts {
   readonly owner: string;
-  /** null: libpq asks, or looks into its password file. */
+  /** If null, the client prompts for the password or reads it from the password file. */
   readonly password: string | null;
   readonly database: string;
   /** `address:port`, in the order in which they are tried. */
@@ -12,10 +12,10 @@ export interface UriParts {
   readonly role: SessionRole;
 }
 
-/** Dead servers answer nothing: libpq must not wait long for each. It takes 2 s at least. */
+/** Keeps libpq from waiting long for each unreachable server. Its minimum timeout is 2 s. */
 const CONNECT_TIMEOUT_S = 2;
 
-/** What libpq asks of a server before it stays with it. */
+/** The value of `target_session_attrs` for each kind of session. */
 export const SESSION_ATTRIBUTES: Readonly<Record<SessionRole, string>> = {
   rw: 'read-write',
   ro: 'prefer-standby',
@@ -26,21 +26,21 @@ export function connectionUri({ role, ...parts }: UriParts): string {
   return `${plainUri(parts)}?${query}`;
 }
 
-/** Without parameters, which not every client knows. */
+/** Returns a URI without query parameters, which some clients do not support. */
 export function plainUri({ owner, password, database, hosts }: Omit<UriParts, 'role'>): string {
   const secret = password === null ? '' : `:${encode(password)}`;
   const places = hosts.map(bracketed).join(',');
   return `postgresql://${encode(owner)}${secret}@${places}/${encode(database)}`;
 }
 
-/** Everything but letters, digits and `-_.~`: a URI is also pasted into a shell. */
+/** Encodes everything except letters, digits and `-_.~`, since users paste URIs into shells. */
 const encode = (text: string): string =>
   encodeURIComponent(text).replaceAll(
     /[!'()*]/g,
     (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
   );
 
-/** `fd00::1:5432` is an IPv6 address and a port: `[fd00::1]:5432`. */
+/** Adds brackets to an IPv6 address: `fd00::1:5432` becomes `[fd00::1]:5432`. */
 function bracketed(host: string): string {
   const colon = host.lastIndexOf(':');
   const address = host.slice(0, colon);

@@ -1,4 +1,4 @@
-/** What would become of a cluster, for people. */
+/** Formats the result of `pgswarm simulate`. */
 import { type View } from '../../core/situation';
 import { describeManagers } from '../../core/what-if/managers';
 import { type CandidateJudged, type Outcome, type WhatIf } from '../../core/what-if/what-if';
