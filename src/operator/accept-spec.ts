@@ -1,4 +1,4 @@
-/** The one door into the store for a spec, for `pgswarm apply` and for watched files alike. */
+/** The single path by which specs from `pgswarm apply`, watched files and Git enter the store. */
 import { isDeepStrictEqual } from 'node:util';
 import { isSameSpec } from '../core/spec/compare';
 import { type OtherCluster } from '../core/spec/others';
@@ -13,12 +13,15 @@ export interface SpecOffer {
   readonly spec: Spec;
   readonly document: unknown;
   readonly source: SpecSource;
-  /** Digest of the watched file; null for `apply`. */
+  /** Digest of the watched file, or null for other sources. */
   readonly digest: string | null;
-  /** What it was taken from in a Git repository, and what was known there before: `from` was judged
-   * to come after `after`, and is not taken after anything else. */
+  /**
+   * For a spec from Git, `from` is its origin and `after` is the previously recorded origin. The
+   * commit order was checked against `after`, so the offer is valid only while the record still
+   * contains it.
+   */
   readonly commit?: { readonly from: Followed; readonly after: Followed | null };
-  /** It replaces this generation and no other; 0: the cluster is new. Absent: whatever there is. */
+  /** The expected current generation, or 0 for a new cluster. If absent, any is accepted. */
   readonly replaces?: number;
   readonly now: string;
 }
@@ -28,14 +31,14 @@ export interface Acceptance {
   readonly generation: number;
 }
 
-/** Digests of this many contents of a watched file are remembered. */
+/** Number of applied file digests to remember per cluster. */
 const DIGESTS_MAX = 50;
-/** Somebody else may write at the same time; more often than this is no coincidence. */
+/** Concurrent writes can conflict, but rarely this many times in a row. */
 const TRIES_MAX = 5;
 
 /**
- * Makes the offered spec the cluster's next generation, if it differs from the present one.
- * Throws OperatingError `refused` while the cluster is being deleted.
+ * Stores the offered spec as the next generation if it differs from the current spec. Throws a
+ * `refused` OperatingError while the cluster is being deleted.
  */
 export async function acceptSpec(store: Store, offer: SpecOffer): Promise<Acceptance> {
   for (let attempt = 1; ; attempt += 1) {
@@ -72,14 +75,14 @@ async function offerOnce(store: Store, offer: SpecOffer): Promise<Acceptance> {
   return { outcome: 'changed', generation: generation + 1 };
 }
 
-/** Another leader may have taken a later commit meanwhile. */
+/** Detects that another leading operator has applied a commit since the offer was prepared. */
 function requireOrder({ commit }: SpecOffer, present: SpecRecord | null): void {
   if (commit === undefined || isDeepStrictEqual(commit.after, present?.followed ?? null)) return;
   const message = 'another commit was taken meanwhile; it is looked at again';
   throw new OperatingError('stale', 'CommitOutrun', message);
 }
 
-/** Somebody else may have applied another file since this one was written. */
+/** Enforces `--if-generation`, which protects against overwriting another user's change. */
 export function requireGeneration(
   { spec: { cluster }, replaces }: Pick<SpecOffer, 'spec' | 'replaces'>,
   present: number,
@@ -90,7 +93,7 @@ export function requireGeneration(
   throw new OperatingError('refused', 'GenerationChanged', message);
 }
 
-/** Every cluster in the store, for the checks across clusters: the cluster itself included. */
+/** Returns all clusters for cross-cluster validation, including the one being validated. */
 export async function otherClusters(store: Store): Promise<readonly OtherCluster[]> {
   const records = await store.list();
   const valueOf = (wanted: string): unknown => records.find(({ name }) => name === wanted)?.value;
@@ -110,7 +113,7 @@ function recordOf(offer: SpecOffer, generation: number, before: SpecRecord | nul
   return { generation, spec, document, source, appliedAt: now, ...known, deletion: null };
 }
 
-/** What is remembered of where specs came from, whatever comes next. */
+/** Returns the file digests and Git origin, which are kept even if the spec's source changes. */
 function knownOf(
   { digest, commit }: SpecOffer,
   before: SpecRecord | null,

@@ -1,4 +1,4 @@
-/** `pgswarm operator`: options of its command line stand for variables of its environment. */
+/** Translates the options of `pgswarm operator` into the equivalent environment variables. */
 import { parseArgs } from 'node:util';
 import { messageOf, OperatingError } from '../core/errors';
 
@@ -10,7 +10,7 @@ export const OPERATOR_USAGE =
 export type OperatorCall =
   { readonly kind: 'run'; readonly environment: NodeJS.ProcessEnv } | { readonly kind: 'usage' };
 
-/** Throws `UsageError` for what it does not know. */
+/** Throws `UsageError` for invalid arguments. */
 export function operatorCall(
   args: readonly string[],
   environment: NodeJS.ProcessEnv,

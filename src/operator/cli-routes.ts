@@ -1,4 +1,4 @@
-/** What the CLI, the web page and webhooks may ask the leader. */
+/** The leading operator's API routes for the CLI, the web page and webhooks. */
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,16 +13,16 @@ import { type Operator } from './operator';
 import { type PageAccess } from './page';
 import { openSuperuserLogin } from './superuser-access';
 
-/** What a client needs to log in as the owner of the cluster's database. */
+/** Login details for a database role. `owner` is the login name. */
 export interface Credentials {
   readonly owner: string;
   readonly database: string;
   readonly password: string;
-  /** It does not open the database any more: a person has set another one. */
+  /** True if `password` is not valid, for example because a user has set a different one. */
   readonly isChanged: boolean;
 }
 
-/** `page`: null where the web page is not served. */
+/** `page` is null if the web page is disabled. */
 export const cliRoutes = (
   operator: Operator,
   keyring: Keyring,
@@ -82,14 +82,17 @@ function refusePage(): never {
   throw new OperatingError('refused', 'PageOff', message);
 }
 
-/** Id of the secret with another root key; it is made where nobody on a network can read it. */
+/**
+ * Returns the ID of the secret with the next root key. The operator generates the key, so it is
+ * never exposed on the CLI's connection to Docker.
+ */
 export const nextKeyRoute = (make: () => Promise<string>): Route => ({
   method: 'GET',
   path: '/v1/next-root-key',
   answer: async () => ({ id: await make() }),
 });
 
-/** A webhook's question to the leader. */
+/** The request that notifies the leading operator of a Git push. */
 export const PUSHED: Question = { method: 'POST', path: '/v1/git/look', body: null };
 
 export const pushRoute = (look: () => void): Route => ({
@@ -98,7 +101,7 @@ export const pushRoute = (look: () => void): Route => ({
   answer: look,
 });
 
-/** The same of a role that the spec declares; the database is the first one that it owns. */
+/** Returns the credentials of a role declared in the spec, with the first database it owns. */
 function credentialsOfRole(
   operator: Operator,
   keyring: Keyring,
@@ -127,7 +130,7 @@ function credentialsOfRole(
   };
 }
 
-/** For minutes: the primary makes the login for this one question. */
+/** Has the primary create a superuser login for this request. It expires within minutes. */
 async function credentialsOfSuperuser(
   operator: Operator,
   keyring: Keyring,
@@ -142,7 +145,7 @@ async function credentialsOfSuperuser(
   return { owner: login.role, database, password: login.password, isChanged: false };
 }
 
-/** With which clients verify the certificates of the cluster. */
+/** Returns the CA certificates with which clients verify the cluster's certificates. */
 async function authority(
   operator: Operator,
   keyring: Keyring,

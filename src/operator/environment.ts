@@ -1,28 +1,28 @@
-/** What an operator is told by its container, read once. */
+/** The operator's configuration, read from environment variables at startup. */
 import { parseGitSettings, type Parsed as GitSource } from '../core/git/settings';
 import { parseAllowed, type Allowed } from '../core/spec/allowed';
 import { metricsPort } from './metrics-port';
 import { parsePageSettings, type PageSettings } from './page';
 
 export interface OperatorEnvironment {
-  /** Name of the node that it runs on, for people. */
+  /** Host name of the operator's node. */
   readonly node: string;
-  /** Image of the instances; null: its own. */
+  /** The default server image, or null to use the operator's own image. */
   readonly image: string | null;
-  /** null: no metrics are served. */
+  /** Null if metrics are disabled. */
   readonly metricsPort: number | null;
-  /** Folder for what was decided; null: only Swarm's store has that. */
+  /** Directory for the event journal, or null to keep events only in the store. */
   readonly history: string | null;
-  /** Folder with cluster files; null: none is watched. */
+  /** Directory to watch for cluster files, or null for none. */
   readonly watch: string | null;
   readonly git: GitSource;
-  /** Folder for what was fetched from the repository. */
+  /** Directory for the local copy of the Git repository. */
   readonly gitCache: string;
-  /** null: the web page is not served. */
+  /** Null if the web page is disabled. */
   readonly page: PageSettings | null;
-  /** The lead of the Swarm is to be away from primaries. */
+  /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;
-  /** To files from the folder and the repository. */
+  /** Restrictions on cluster files from the watched folder and Git. */
   readonly allowed: Allowed;
 }
 
@@ -50,7 +50,7 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironm
   };
 }
 
-/** Published on every manager. */
+/** Returns the ports that the operator service publishes on every manager. */
 const portsOf = (git: GitSource, page: PageSettings | null): readonly number[] => [
   ...(page === null ? [] : [page.port]),
   ...(git.kind === 'settings' && git.settings.webhook !== null ? [git.settings.webhook.port] : []),

@@ -1,7 +1,7 @@
 /**
- * The clusters' history on this operator's own volume, for longer than the store keeps it: a file of JSON
- * lines for each cluster, and the one before it. It is for people: nothing is decided by it, and a
- * volume that is full, gone or hangs stops nothing.
+ * Keeps event history on this operator's volume for longer than the store does. Each cluster has a
+ * JSON Lines file and one rotated file. No decision depends on the journal, so a full, missing or
+ * hung volume does not block the operator.
  */
 import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,42 +12,45 @@ import { type Log } from '../adapters/log';
 import { answerWithin } from '../adapters/time-limit';
 
 export interface Journal {
-  /** Adds those that it has not yet, some time soon. */
+  /** Appends entries in the background, skipping duplicates. */
   readonly add: (cluster: string, entries: readonly HistoryEntry[]) => void;
-  /** Oldest first, the newest of those since then (ISO 8601; empty: all). Rejects in good time. */
+  /**
+   * Returns the most recent entries from `since` (ISO 8601, or empty for all), oldest first.
+   * Rejects after a timeout if the disk does not respond.
+   */
   readonly read: (cluster: string, since: string) => Promise<readonly HistoryEntry[]>;
-  /** Removes what there is of other clusters than these, some time after they have gone. */
+  /** Removes the files of clusters not in this list once their retention period has expired. */
   readonly tidy: (clusters: readonly string[]) => void;
 }
 
-/** A file is followed by a new one at this size; a decision takes some 300 bytes. */
+/** Files are rotated at this size. One decision takes about 300 bytes. */
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
-/** An answer to the CLI is no larger. */
+/** Limits the size of a response to the CLI. */
 const ENTRIES_READ_MAX = 5_000;
 
-/** As much as the store has is offered again by every new leader. */
+/** Deduplication window. Each new leader adds all events from the state record again. */
 const KEYS_MAX = 1_000;
 
-/** The CLI waits for 4 s, and has the store's part to tell meanwhile. */
+/** Shorter than the CLI's request timeout, so it can fall back to the state record's events. */
 const READ_MS = 2_000;
-/** What a volume that hangs has not taken by then is left to the store. */
+/** Queue limit for a hung volume. Further entries are dropped; the store keeps recent events. */
 const WAITING_MAX = 100;
 
 const DAY_MS = 86_400_000;
 const TIDY_EVERY_MS = DAY_MS;
-/** Who has deleted a cluster may want to know why for so long after its last event. */
+/** How long a deleted cluster's history is kept after its last event. */
 const KEPT_MS = 30 * DAY_MS;
 const FILE = /^(?<cluster>[^.]+)\.jsonl(\.1)?$/;
 
 export class FileJournal implements Journal {
   readonly #folder: string;
   readonly #log: Log;
-  /** The last of those that wait for each other. */
+  /** The last operation in the queue. */
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
   #tidiedAtMs = 0;
   readonly #keys = new Map<string, Set<string>>();
-  /** To whose files this journal has added whole lines last. */
+  /** Clusters whose last append succeeded, so that their files end with a complete line. */
   readonly #written = new Set<string>();
   #trouble: string | null = null;
 
@@ -88,8 +91,8 @@ export class FileJournal implements Journal {
   }
 
   /**
-   * One thing after the other, of all clusters: a disk that hangs holds one of the few threads that the
-   * program has for files and for names of hosts, and not all of them.
+   * Serializes the file operations of all clusters. A hung disk then blocks only part of the small
+   * thread pool that Node.js uses for both file access and DNS lookups.
    */
   async #inTurn<T>(work: () => Promise<T>): Promise<T> {
     if (this.#waiting >= WAITING_MAX) throw new Error('its disk does not answer');
@@ -106,7 +109,7 @@ export class FileJournal implements Journal {
     if (news.length === 0) return;
     await this.#turnPage(cluster);
     const lines = news.map((entry) => `${JSON.stringify(withVersion(entry))}\n`).join('');
-    // The last line may have been cut short, by a crash or a full volume: what follows is not part of it.
+    // Start a new line if a crash or a full volume may have truncated the last one.
     const start = this.#written.has(cluster) ? '' : '\n';
     this.#written.delete(cluster);
     await appendFile(this.#file(cluster), `${start}${lines}`, { mode: 0o600 });
@@ -168,7 +171,7 @@ async function bytesOf(file: string): Promise<number> {
   }
 }
 
-/** A line that a crash has cut short is left out, and so is one of a later format. */
+/** Reads a journal file, skipping truncated lines and lines in a newer format. */
 async function readEntries(file: string): Promise<readonly HistoryEntry[]> {
   let text: string;
   try {

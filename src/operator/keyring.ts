@@ -1,6 +1,6 @@
 /**
- * Every cluster's derived keys, found by its name. Followers need them too: an instance believes
- * "I do not lead" only when it is signed.
+ * Looks up derived keys by cluster name. Followers need the keys too, because an instance manager
+ * accepts a "not leader" response only if it is signed.
  */
 import {
   controlKey,
@@ -22,20 +22,20 @@ import {
 import { type ClusterState } from '../core/state';
 import { type Clock, type Store } from '../core/ports';
 
-/** A cluster that was deleted and made anew has another uid; followers find out this late. */
+/** Cache lifetime of a uid. Limits how long followers use the old uid of a recreated cluster. */
 const UID_AGE_MAX_MS = 5_000;
-/** Whoever makes up names does not keep Docker busy. */
+/** Limits concurrent lookups of unknown cluster names, so that they cannot overload Docker. */
 const STRANGERS_AT_ONCE = 32;
 
-/** Of a cluster, as the schema has it. */
+/** A valid cluster name, as defined by the schema. */
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 
 interface KnownSecrets {
   readonly secrets: ClusterSecrets;
-  /** From the next root key; null: there is none. */
+  /** The secrets derived from the next root key, or null if no rotation is in progress. */
   readonly next: ClusterSecrets | null;
   readonly fingerprints: Fingerprints;
-  /** The newest first. */
+  /** Ordered newest first. */
   readonly controlKeys: readonly Buffer[];
 }
 
@@ -51,13 +51,13 @@ interface KnownUid {
 
 export class Keyring {
   readonly rootKey: Buffer | null;
-  /** It takes the place of the other one, which is good as well until then; null: there is none. */
+  /** The new root key during a rotation, otherwise null. Both are valid until the rotation ends. */
   readonly nextRootKey: Buffer | null;
   readonly #ports: { readonly store: Store; readonly clock: Clock };
-  /** Of clusters that exist, and never of others: anybody may ask for any name. */
+  /** Caches only existing clusters, because unauthenticated requests can contain any name. */
   readonly #uids = new Map<string, KnownUid>();
   #strangers = 0;
-  /** Derived once: they are asked for with every report. */
+  /** Cached because the secrets are needed for every report. */
   readonly #secrets = new Map<string, KnownSecrets>();
 
   constructor(
@@ -69,26 +69,29 @@ export class Keyring {
     this.nextRootKey = this.rootKey === null ? null : readRootKey(files.next);
   }
 
-  /** Signs what one operator passes on to another, the newest first; null while there is no root key. */
+  /** The keys that sign requests between operators, newest first. Null without a root key. */
   get operatorKeys(): readonly Buffer[] | null {
     if (this.rootKey === null) return null;
     const all = [this.nextRootKey, this.rootKey].filter((key) => key !== null);
     return all.map(deriveOperatorKey);
   }
 
-  /** Opens the web page; null while there is no root key. */
+  /** Returns the web page's access token, or null without a root key. */
   pageToken(salt: string): string | null {
     return this.rootKey === null ? null : derivePageToken(this.rootKey, salt);
   }
 
-  /** `key`: `ClusterState.key`, the one that has taken the place of the present one already. */
+  /**
+   * Returns the secrets in use. They derive from the next root key if `key` (`ClusterState.key`)
+   * shows that the cluster has switched to it.
+   */
   secrets(cluster: string, uid: string, key?: string): ClusterSecrets | null {
     const known = this.#known(cluster, uid);
     if (known === null) return null;
     return key !== undefined && key === known.fingerprints.next ? known.next : known.secrets;
   }
 
-  /** From which clients know the servers: that of every key that may be in use. */
+  /** Returns the CA secret for each root key that may be in use, so that clients trust both. */
   authorities(cluster: string, uid: string): readonly Buffer[] {
     const known = this.#known(cluster, uid);
     return [known?.secrets, known?.next].flatMap((secrets) =>
@@ -96,7 +99,7 @@ export class Keyring {
     );
   }
 
-  /** The text of a secret; null: there is none now. */
+  /** Returns the contents of a secret, or null if the root key that it needs does not exist. */
   valueOf(cluster: string, uid: string, purpose: SecretPurpose): string | null {
     const known = this.#known(cluster, uid);
     if (purpose !== 'next') return known?.secrets[purpose] ?? null;
@@ -107,13 +110,16 @@ export class Keyring {
     return this.#known(cluster, uid)?.fingerprints ?? null;
   }
 
-  /** The control keys; `knownUid` is the leader's own knowledge, others ask the store. */
+  /** Returns the control keys. The leader passes `knownUid`; followers read it from the store. */
   async controlKeys(cluster: string, knownUid: string | null): Promise<readonly Buffer[] | null> {
     const uid = knownUid ?? (await this.#uidOf(cluster));
     return uid === null ? null : (this.#known(cluster, uid)?.controlKeys ?? null);
   }
 
-  /** The same at once: null also where the store has to be asked first, which is begun then. */
+  /**
+   * Synchronous variant of `controlKeys`. If the uid is not cached, starts a lookup in the
+   * background and returns null.
+   */
   knownControlKeys(cluster: string, knownUid: string | null): readonly Buffer[] | null {
     const uid = knownUid ?? this.#uids.get(cluster)?.uid;
     if (uid === undefined) void this.#uidOf(cluster);
@@ -143,7 +149,7 @@ export class Keyring {
     if (known !== undefined && nowMs - known.readAtMs < UID_AGE_MAX_MS) return known.uid;
     const uid =
       known === undefined ? await this.#uidOfStranger(cluster) : await this.#read(cluster);
-    // While Raft has no leader, what was known before is as good as ever.
+    // Keep the cached uid while the store is unavailable, for example during a Raft election.
     const present = uid === undefined ? known?.uid : uid;
     if (present == null) this.#uids.delete(cluster);
     else this.#uids.set(cluster, { uid: present, readAtMs: nowMs });
@@ -160,7 +166,7 @@ export class Keyring {
     }
   }
 
-  /** null: there is no such cluster; undefined: nobody can say. */
+  /** Returns the uid, null if the cluster does not exist, or undefined if the read failed. */
   async #read(cluster: string): Promise<string | null | undefined> {
     try {
       const record = await this.#ports.store.read<ClusterState>(stateRecordName(cluster));

@@ -1,6 +1,6 @@
 /**
- * Keeps this operator's part in the leadership: reads and writes the leader record as
- * `core/failover/leadership` decides, and tells when it leads and when it does not any more.
+ * Runs leader election for this operator. Reads and writes the leader record as decided by
+ * `core/failover/leadership`, and reports when leadership is gained or lost.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
@@ -27,18 +27,18 @@ export interface LeadershipPorts {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Log;
-  /** The holder is one id per start of the program: a restarted operator is another one. */
+  /** The holder ID is unique per process, so a restarted operator counts as a different one. */
   readonly self: Self;
   readonly onLead: (epoch: number, areLeasesOver: boolean) => void;
-  /** Acting must have ended when this returns. */
+  /** The operator must have stopped acting as leader by the time this returns. */
   readonly onLose: (because: string) => void;
   readonly timing?: LeadershipTiming;
 }
 
-/** Who has lost a race looks again at once, but not in a tight loop. */
+/** A short delay after a write conflict, to retry promptly without spinning. */
 const LOST_RACE_PAUSE_MS = 50;
 
-/** The newest record that was read or written here. */
+/** The latest leader record that this operator read or wrote. */
 interface Seen {
   readonly record: StoredRecord<LeaderRecord> | null;
   readonly firstSeenMs: number;
@@ -49,12 +49,12 @@ export class Leadership {
   readonly #timing: LeadershipTiming;
   readonly #stop = new AbortController();
   #loop: Promise<void> = Promise.resolve();
-  /** null: our picture of the record is known to be old. */
+  /** Null if the record must be read again. */
   #seen: Seen | null = null;
   #reign: Reign | null = null;
-  /** Of every record that was read or written here. */
+  /** The highest epoch in any leader record that this operator read or wrote. */
   #lastEpoch = 0;
-  /** Until when leases of the last reign may run. */
+  /** The latest time at which leases from the previous period of leadership can expire. */
   #leasesEndMs = 0;
   #handTo: { readonly node: string; readonly isStillFit: () => boolean } | null = null;
   #deadline: NodeJS.Timeout | null = null;
@@ -69,18 +69,18 @@ export class Leadership {
     this.#loop = this.#run();
   }
 
-  /** Looks at the clock: right also in a process that was frozen and does not know it yet. */
+  /** Checks the clock, so the result is correct even right after the process was frozen. */
   isLeading(): boolean {
     return this.leftMs() > 0;
   }
 
-  /** How long it leads for certain, even if no renewal works any more. No lease may be longer. */
+  /** Returns the remaining time as leader if all further renewals fail. No lease may exceed it. */
   leftMs(): number {
     if (this.#reign === null) return 0;
     return Math.max(0, leadershipLeftMs(this.#reign, this.#nowMs(), this.#timing));
   }
 
-  /** `host:port` of the leader as far as it is known. */
+  /** Returns the last known `host:port` of the leader, or null if there is none. */
   leaderAddress(): string | null {
     if (this.isLeading()) return this.#ports.self.address;
     const record = this.#seen?.record?.value;
@@ -89,7 +89,9 @@ export class Leadership {
     return isNobody ? null : record.address;
   }
 
-  /** For good: stops acting, then lets a follower take over at once. */
+  /**
+   * Stops leading permanently, then releases the record so a follower can take over immediately.
+   */
   async release(): Promise<void> {
     this.#stop.abort();
     const reign = this.#reign;
@@ -98,7 +100,9 @@ export class Leadership {
     await this.#releaseRecord(reign, null);
   }
 
-  /** At its next beat, lets the operator on another node lead, if `isStillFit` says so then. */
+  /**
+   * Hands leadership to the operator on `node` in the next iteration, if `isStillFit` holds then.
+   */
   handOver(node: string, isStillFit: () => boolean): void {
     this.#handTo = { node, isStillFit };
   }
@@ -111,7 +115,7 @@ export class Leadership {
     try {
       await this.#bounded(store.update(record, released(record.value, handedTo)));
     } catch (error) {
-      // The followers find out by the clock.
+      // A follower will take over when the leadership expires.
       log.info('the leadership could not be released', { message: messageOf(error) });
     }
   }
@@ -135,7 +139,7 @@ export class Leadership {
     try {
       await this.#leaveIfAsked();
       if (this.#stop.signal.aborted) return;
-      // A leader knows its own record; one round trip less, and its renewal is earlier.
+      // The leader already has the current record. Skipping the read makes its renewal earlier.
       if (this.#seen === null || this.#reign === null) await this.#look();
       await this.#move();
       this.#trouble = null;
@@ -144,7 +148,7 @@ export class Leadership {
         this.#report(error);
         return;
       }
-      // Somebody has written: another operator, or our own write whose answer was lost.
+      // The conflicting write was another operator's, or our own whose response was lost.
       this.#seen = null;
       this.#trouble = null;
     }
@@ -180,7 +184,10 @@ export class Leadership {
     }
   }
 
-  /** Not while the store is in trouble: the release could not be written, and nobody would lead. */
+  /**
+   * Performs a requested handover, unless the store is failing. The release could not be written
+   * then, which would leave no operator leading.
+   */
   async #leaveIfAsked(): Promise<void> {
     const asked = this.#handTo;
     this.#handTo = null;
@@ -197,7 +204,7 @@ export class Leadership {
   async #look(): Promise<void> {
     const record = await this.#bounded(this.#ports.store.read<LeaderRecord>(LEADER_RECORD));
     this.#lastEpoch = Math.max(this.#lastEpoch, record?.value.epoch ?? 0);
-    // Stamped after the answer: the renewal that we see was started before this moment.
+    // Take the time after the response, so that it is later than the start of the renewal seen.
     if (this.#seen === null || this.#seen.record?.version !== record?.version) {
       this.#seen = { record, firstSeenMs: this.#nowMs() };
     }
@@ -207,7 +214,7 @@ export class Leadership {
     const startedMs = this.#nowMs();
     const written = await this.#bounded(this.#ports.store.update(record, renewed(record.value)));
     this.#seen = { record: written, firstSeenMs: this.#nowMs() };
-    // The reign may have ended while the answer was on its way; it does not come back.
+    // If leadership expired while the write was in flight, the renewal does not restore it.
     if (this.#reign !== null) this.#reignFrom({ ...this.#reign, renewedAtMs: startedMs });
   }
 
@@ -217,7 +224,8 @@ export class Leadership {
   ): Promise<void> {
     const { store, self, onLead, log } = this.#ports;
     const startedMs = this.#nowMs();
-    // The answer may be lost, and the record then be found to be our own.
+    // Record the outstanding leases before writing. If the response is lost, this operator later
+    // finds its own record and must still wait for them.
     if (!areLeasesOver) {
       this.#leasesEndMs = Math.max(this.#leasesEndMs, startedMs + this.#timing.leaseMs);
     }
@@ -240,7 +248,7 @@ export class Leadership {
     if (this.#deadline !== null) clearTimeout(this.#deadline);
     this.#deadline = setTimeout(
       () => {
-        // Timers may be early by a moment; the clock decides.
+        // Timers can fire slightly early, so check the clock.
         if (this.isLeading()) this.#reignFrom(reign);
         else this.#lose('No renewal has worked in time.');
       },
@@ -259,7 +267,7 @@ export class Leadership {
     this.#ports.onLose(because);
   }
 
-  /** Once for each new trouble: Raft may be without a leader for many beats. */
+  /** Logs an error only when it changes, because a Raft outage can last for many iterations. */
   #report(error: unknown): void {
     const message = messageOf(error);
     if (message !== this.#trouble) {

@@ -1,4 +1,4 @@
-/** Puts the operator together: Docker, store, leadership, API, where specs come from. */
+/** Operator entry point: wires up Docker, the store, leader election, the API and spec sources. */
 import { randomUUID } from 'node:crypto';
 import { type Server } from 'node:http';
 import { dirname, join } from 'node:path';
@@ -44,7 +44,7 @@ import { keepMounted } from './root-key-mount';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
-/** What is left of a change of the root key is looked at this often. */
+/** Retry interval for mounting the root key and for cleaning up after its rotation. */
 const SETTLE_EVERY_MS = 5_000;
 
 /** `pgswarm operator`: runs until SIGTERM. */
@@ -82,7 +82,7 @@ interface Parts {
   readonly leadership: Leadership;
   readonly keyring: Keyring;
   readonly swarm: Swarm;
-  /** Where specs come from; the leader follows them. */
+  /** The spec sources, which run only on the leading operator. */
   readonly sources: readonly Source[];
   readonly git: GitSource;
   readonly routes: readonly Route[];
@@ -117,7 +117,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Parts {
     store,
     clock,
     log,
-    // Another one after every start: a restarted operator must not take itself for the old one.
+    // Use a new ID at each start, so a restarted operator is not mistaken for its predecessor.
     self: { holder: `${node}-${randomUUID()}`, address, node },
     onLead: (epoch, areLeasesOver) => void lead(epoch, areLeasesOver),
     onLose: () => {
@@ -190,7 +190,7 @@ const swarmLeadOf = (docker: Docker, log: Log, isWanted: boolean): SwarmLead =>
     log,
   });
 
-/** For the services of clusters; what cannot be read is no reason not to look after them. */
+/** Loads registry credentials for cluster services. An invalid secret only causes a warning. */
 const registryLogins = (log: Log): RegistryAuth =>
   mountedLogins((file) =>
     log.warn('this secret is no config.json of Docker with a login in it', { file }),
@@ -198,11 +198,14 @@ const registryLogins = (log: Log): RegistryAuth =>
 
 interface Listening {
   readonly address: string;
-  /** Port of the metrics; null: none are served. */
+  /** The metrics port, or null if metrics are disabled. */
   readonly metricsAt: number | null;
 }
 
-/** Listens for instances, other operators, the CLI, browsers, webhooks; returns what closes it all. */
+/**
+ * Starts the listeners for instance managers, other operators, the CLI, metrics, the web page and
+ * webhooks. Returns a function that closes them all.
+ */
 async function serve(parts: Parts, { address, metricsAt }: Listening): Promise<() => void> {
   const { operator, keyring, swarm, metrics, page, git, log } = parts;
   const local = localPorts(parts);
@@ -239,7 +242,7 @@ async function serve(parts: Parts, { address, metricsAt }: Listening): Promise<(
   };
 }
 
-/** Clusters are looked after, whether they are measured or not. */
+/** Starts the metrics server. Failure is not fatal, because the clusters must still be managed. */
 async function expose(
   { exposition }: OperatorMetrics,
   { port, host }: { readonly port: number | null; readonly host: string },

@@ -1,10 +1,10 @@
-/** Measures the operator's work from outside: whoever does it need not know. */
+/** Wrappers that collect metrics for the control loop and the store. */
 import { OperatingError, type ErrorKind } from '../core/errors';
 import { type Clock, type Store } from '../core/ports';
 import { type ClusterLoop } from './cluster/cluster-machine';
 import { type OperatorMeter } from './operator-metrics';
 
-/** A round begins with a look, and ends when there is nothing to do, or it is done, or has failed. */
+/** Times each iteration, from `observe` until it finds no steps, applies them all, or fails. */
 export function measuredLoop(
   loop: ClusterLoop,
   { monotonicMs }: Pick<Clock, 'monotonicMs'>,
@@ -35,10 +35,10 @@ export function measuredLoop(
   };
 }
 
-/** `pgswarm.leader`, `pgswarm.orders.state`: the last word tells what it is. */
+/** Returns the record type, the last part of a name such as `pgswarm.orders.state`. */
 const purposeOf = (name: string): string => name.split('.').at(-1) ?? '';
 
-/** Counts writes, in whatever way they end. */
+/** Counts store writes by record type and outcome. */
 export function measuredStore(store: Store, meter: Pick<OperatorMeter, 'written'>): Store {
   const counted = async <T>(name: string, writing: Promise<T>): Promise<T> => {
     try {

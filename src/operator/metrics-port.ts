@@ -1,4 +1,4 @@
-/** Where an operator shows its metrics, by `PGSWARM_METRICS_PORT`; null: nowhere. */
+/** Parses `PGSWARM_METRICS_PORT`. Null means that metrics are disabled. */
 import { OperatingError } from '../core/errors';
 import { METRICS_PORT } from '../core/names';
 

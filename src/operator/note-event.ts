@@ -1,14 +1,17 @@
-/** Adds to a cluster's history what happens outside of its decisions. */
+/** Adds events from outside the control loop to a cluster's history. */
 import { OperatingError } from '../core/errors';
 import { stateRecordName } from '../core/names';
 import { type Store } from '../core/ports';
 import { type ClusterEvent, type ClusterState } from '../core/state';
 import { withEvent } from '../core/transitions/roles';
 
-/** The controller writes the same record: nobody is unlucky this often in a row. */
+/** Writes can conflict with the controller's, but rarely this many times in a row. */
 const TRIES_MAX = 5;
 
-/** Whether it was written: what the history says already is not said twice, by no later leader. */
+/**
+ * Returns true if the event was written. An event already in the state record is skipped, so that a
+ * new leader does not repeat it.
+ */
 export async function noteEvent(
   store: Store,
   cluster: string,

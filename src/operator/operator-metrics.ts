@@ -1,4 +1,4 @@
-/** What an operator tells Prometheus: the status of its clusters, and what its own work was like. */
+/** Prometheus metrics for the status of the clusters and for the operator itself. */
 import { Exposition } from '../adapters/metrics/exposition';
 import { processSource } from '../adapters/metrics/process-source';
 import { type ErrorKind } from '../core/errors';
@@ -7,24 +7,24 @@ import { sampled } from '../core/metrics/family';
 import { operatorEventFamilies, operatorFamilies } from '../core/metrics/operator';
 import { type Status } from '../core/status';
 
-/** Told of what happens. */
+/** Receives the events to be measured. */
 export interface OperatorMeter {
-  /** A round of a cluster's loop has ended. */
+  /** Called after each iteration of a cluster's control loop. */
   round(durationMs: number, failure: ErrorKind | null): void;
-  /** By another rule, or for another reason than before. */
+  /** Called when a decision's rule or reason differs from the previous decision's. */
   decided(rule: string): void;
   written(record: string, outcome: WriteOutcome): void;
 }
 
 export type WriteOutcome = 'done' | 'stale' | 'failed';
 
-/** Looked at when somebody asks. */
+/** Values that are read at scrape time. */
 export interface OperatorSeen {
-  /** For how long it leads for certain. */
+  /** The guaranteed remaining time as leader. */
   readonly leadingLeftMs: () => number;
-  /** Names of the clusters in its hands. */
+  /** Names of the clusters that this operator manages. */
   readonly clusters: () => readonly string[];
-  /** null: it was not looked at yet. */
+  /** Returns null if the cluster has not been loaded yet. */
   readonly statusOf: (cluster: string) => Status | null;
 }
 
@@ -32,7 +32,7 @@ export class OperatorMetrics implements OperatorMeter {
   readonly exposition = new Exposition();
   readonly #events = this.exposition.events(operatorEventFamilies);
 
-  /** Until then there is nothing but what was counted. */
+  /** Registers the scrape-time metrics. Until this is called, only event metrics are exposed. */
   show({ leadingLeftMs, clusters, statusOf }: OperatorSeen): void {
     this.exposition.add({
       families: operatorFamilies,

@@ -1,6 +1,6 @@
 /**
- * The operator: while it leads, one controller per cluster in the store; while it does not, it
- * tells whoever asks who does.
+ * The leading operator runs one controller for each cluster in the store. A follower redirects
+ * callers to the leader.
  */
 import { type WatchRequest } from '../adapters/control/server';
 import { type Observation } from '../core/observation';
@@ -17,9 +17,12 @@ import { ClusterController, type ControllerPorts } from './cluster/controller';
 
 /** Records are listed at least this often, even when Docker has announced no change. */
 const LIST_EVERY_MS = 10_000;
-/** So many clusters are taken over at the same time. */
+/** Maximum number of clusters taken over concurrently. */
 const TAKEN_AT_ONCE = 8;
-/** Who has led for so long may hand over; twice as long each time, since it may be in vain. */
+/**
+ * How long the clusters must be stable before a leadership handover. The delay doubles after each
+ * attempt, because a handover may not succeed.
+ */
 const SETTLED_AFTER_MS = 30_000;
 const SETTLED_AFTER_MAX_MS = 60 * 60_000;
 
@@ -33,19 +36,19 @@ export interface OperatorPorts extends Omit<
     leaderAddress(): string | null;
     handOver(node: string, isStillFit: () => boolean): void;
   };
-  /** Absent: the lead of the Swarm stays where it is. */
+  /** If absent, the Swarm leadership is never moved. */
   readonly swarmLead?: Pick<SwarmLead, 'consider'>;
-  /** Host name of the node that it runs on. */
+  /** Host name of the operator's node. */
   readonly node: string;
 }
 
-/** What the CLI is told of a cluster, ages instead of this machine's clock. */
+/** The response to the CLI's cluster query. Times in `observation` are compared with `nowMs`. */
 export interface ClusterAnswer {
   readonly status: Status | null;
   readonly observation: Observation;
   /** The leader's monotonic clock at the time of the answer. */
   readonly nowMs: number;
-  /** Of the cluster's keys; null: there are none yet. Absent: an earlier version does not tell. */
+  /** The cluster's key fingerprints, or null if it has no keys yet. Older operators omit this. */
   readonly fingerprints?: Fingerprints | null;
 }
 
@@ -56,7 +59,7 @@ export class Operator {
   readonly #controllers = new Map<string, ClusterController>();
   #epoch: number | null = null;
   #areLeasesOver = false;
-  /** The store's clusters as last listed; null until that was done in this reign. */
+  /** The last listing of the store's clusters. Null until the first one after becoming leader. */
   #listed: Set<string> | null = null;
   #stillness: Stillness | null = null;
   #settledAfterMs = SETTLED_AFTER_MS;
@@ -66,7 +69,7 @@ export class Operator {
     this.#ports = ports;
   }
 
-  /** Takes every cluster over, each by a write that makes the former leader's writes fail. */
+  /** Takes over all clusters, each with a write that fences off the previous leader's writes. */
   async lead(epoch: number, areLeasesOver: boolean): Promise<void> {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
@@ -75,7 +78,7 @@ export class Operator {
     await this.#list();
   }
 
-  /** Another operator leads, or may lead: nothing is decided here any more. */
+  /** Stops all controllers, because another operator may now be the leader. */
   lose(): void {
     this.#epoch = null;
     if (this.#listTimer !== null) clearTimeout(this.#listTimer);
@@ -83,7 +86,7 @@ export class Operator {
     this.#controllers.clear();
   }
 
-  /** Docker announced a change. */
+  /** Handles a Docker event. */
   changed(what: { readonly type: string; readonly name: string }): void {
     if (this.#epoch === null) return;
     if (what.type !== 'config') {
@@ -97,7 +100,10 @@ export class Operator {
     else controller.look('records');
   }
 
-  /** A cluster's own service, or secret, is nobody else's; anything else may matter to all of them. */
+  /**
+   * Returns the controllers affected by an event. A cluster's own service or secret affects only
+   * that cluster; any other object may affect them all.
+   */
   #concerned({
     type,
     name,
@@ -126,7 +132,7 @@ export class Operator {
     return this.#isLeading() ? (controller?.news(request) ?? null) : null;
   }
 
-  /** From which the cluster's keys are derived; null for a cluster that this operator does not lead. */
+  /** Returns the uid for key derivation, or null if this operator does not manage the cluster. */
   uidOf(cluster: string): string | null {
     return this.#controllers.get(cluster)?.uid ?? null;
   }
@@ -151,22 +157,22 @@ export class Operator {
     return [...this.#controllers.keys()].toSorted();
   }
 
-  /** A file about this cluster was refused (`null`: it is fine again). */
+  /** Records why a cluster's file was rejected. A null message clears the error. */
   refuseSpec(cluster: string | null, message: string | null): void {
     if (cluster !== null) this.#controllers.get(cluster)?.refuseSpec(message);
   }
 
-  /** The Git repository is not followed for this cluster (`null`: it is again). */
+  /** Records a problem with a cluster's Git source, or clears it with null. */
   troubleSource(cluster: string, trouble: SourceTrouble | null): void {
     this.#controllers.get(cluster)?.troubleSource(trouble);
   }
 
-  /** The spec that is in force, as its controller knows it. */
+  /** Returns the current spec from the controller's cache. */
   specRecord(cluster: string): SpecRecord | null {
     return this.#controllers.get(cluster)?.spec?.value ?? null;
   }
 
-  /** Somebody has written into the records of this cluster. */
+  /** Notifies a cluster's controller that its records have changed. */
   written(cluster: string): void {
     this.#controllers.get(cluster)?.look('records');
   }
@@ -182,7 +188,7 @@ export class Operator {
     };
   }
 
-  /** For the web page; `cluster` may be empty: the only one then, if there is only one. */
+  /** Returns the data for the web page. An empty name selects the cluster if there is only one. */
   overview(cluster: string): Overview {
     const names = this.clusters();
     const [only, ...others] = names;
@@ -219,8 +225,9 @@ export class Operator {
   }
 
   /**
-   * Once all is quiet, and has been for a while: in a change of leader nobody decides for a moment,
-   * and after a network or a node has come back Raft may elect anew, so that it is seconds.
+   * Moves leadership to a better node, but only after a period of stability. No decisions are made
+   * during a handover, and this gap can last seconds if Raft holds an election, as it may after a
+   * node or network recovers.
    */
   #considerPlace(): void {
     const { clock, node, leadership } = this.#ports;
@@ -233,7 +240,7 @@ export class Operator {
     const isQuiet = now !== null && nowMs - now.sinceMs >= SETTLED_AFTER_MS;
     void this.#ports.swarmLead?.consider(this.#nodes(), primaryNodes, isQuiet && better === null);
     if (now === null || nowMs - now.sinceMs < this.#settledAfterMs || better === null) return;
-    // There may be nobody there: then it comes back, and is to try ever less often.
+    // Back off, because leadership can return here if no operator runs on the target node.
     this.#settledAfterMs = Math.min(2 * this.#settledAfterMs, SETTLED_AFTER_MAX_MS);
     leadership.handOver(better, () => this.#formation() === now.formation);
   }
@@ -250,7 +257,10 @@ export class Operator {
     return controller?.observation().swarm?.nodes ?? [];
   }
 
-  /** A few at a time: each is a write into Raft, and until it is done nobody leads that cluster. */
+  /**
+   * Takes over several clusters at a time. Each takeover requires a Raft write, and the cluster is
+   * unmanaged until it completes.
+   */
   async #takeAll(clusters: readonly string[]): Promise<void> {
     const left = clusters.values();
     const takeOneByOne = async (): Promise<void> => {

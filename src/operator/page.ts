@@ -1,4 +1,4 @@
-/** The web page, where it is asked for: on a port of its own, on every operator. */
+/** The optional web page, which every operator serves on a separate port. */
 import { askLeader, type LocalPorts } from '../adapters/control/local-server';
 import { createPageServer } from '../adapters/page/server';
 import { OperatingError } from '../core/errors';
@@ -11,11 +11,11 @@ export interface PageAccess {
 
 export interface PageSettings {
   readonly port: number;
-  /** Another one makes another token. */
+  /** Changing the salt changes the access token. */
   readonly salt: string;
 }
 
-/** `PGSWARM_PAGE_…`; null: nobody has asked for the page. */
+/** Parses the `PGSWARM_PAGE_*` variables. Returns null if the page is disabled. */
 export function parsePageSettings(variables: NodeJS.ProcessEnv): PageSettings | null {
   const port = variables['PGSWARM_PAGE_PORT'] ?? '';
   const salt = variables['PGSWARM_PAGE_SALT'] ?? '';
@@ -25,13 +25,16 @@ export function parsePageSettings(variables: NodeJS.ProcessEnv): PageSettings | 
   throw new OperatingError('refused', 'PagePort', message);
 }
 
-/** null: there is no page, or no root key yet to derive its token from. */
+/** Returns null if the page is disabled or there is no root key to derive the token from yet. */
 export function pageAccess(settings: PageSettings | null, keyring: Keyring): PageAccess | null {
   const token = settings === null ? null : keyring.pageToken(settings.salt);
   return settings === null || token === null ? null : { port: settings.port, token };
 }
 
-/** Listens; returns what ends it. A port that cannot be had is no reason to run no operator. */
+/**
+ * Starts the web server and returns a function that stops it. Failure to bind the port is not
+ * fatal.
+ */
 export function servePage(access: PageAccess | null, ports: LocalPorts): () => void {
   if (access === null) return () => undefined;
   const { log } = ports;

@@ -1,6 +1,7 @@
 /**
- * A leader without the root key has it mounted, and waits for Swarm to start it again. Somebody may deploy the
- * stack meanwhile, which takes the secret away again, and no task is replaced then: so it looks until it ends.
+ * A leading operator without the root key adds the secret to its service and waits for Swarm to
+ * restart it. A concurrent stack deployment can remove the secret again, in which case no task is
+ * replaced. The operator therefore keeps checking until it is stopped.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
@@ -14,7 +15,7 @@ export interface RootKeyMountPorts {
   readonly everyMs: number;
 }
 
-/** Returns when this operator does not lead any more. */
+/** Returns when this operator is no longer the leader. */
 export async function keepMounted(ports: RootKeyMountPorts): Promise<void> {
   const { mount, isLeading, log, everyMs } = ports;
   while (isLeading()) {

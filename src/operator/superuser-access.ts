@@ -1,4 +1,7 @@
-/** Asks the primary for a superuser's login; its password is made on both sides, and never sent. */
+/**
+ * Requests a superuser login from the primary. Both sides derive the password, so it is never sent
+ * between them.
+ */
 import { randomUUID } from 'node:crypto';
 import { SUPERUSER_PATH } from '../adapters/control/peer-server';
 import { SignedExchange } from '../adapters/control/signed-exchange';
@@ -15,7 +18,6 @@ export interface LoginWanted {
 
 const TIMEOUT_MS = 4_000;
 
-/** The password. */
 export async function openSuperuserLogin({
   cluster,
   primary,

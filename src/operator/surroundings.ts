@@ -1,4 +1,4 @@
-/** What an operator has to find out about itself before it can begin. */
+/** Determines the operator's own address and image at startup. */
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -8,10 +8,10 @@ import { ownImage } from '../adapters/swarm/root-key';
 import { OperatingError, messageOf } from '../core/errors';
 import { OPERATOR_PORT, OPERATOR_SERVICE } from '../core/names';
 
-/** What is not there yet when a machine starts is asked for again after this long. */
+/** Retry interval for dependencies that are not yet available after a node boots. */
 const RETRY_MS = 2_000;
 
-/** Tries again until it works, and says each new trouble once. */
+/** Retries until `attempt` succeeds, logging an error only when it changes. */
 export async function untilItWorks<T>(log: Log, attempt: () => Promise<T>): Promise<T> {
   let trouble: string | null = null;
   for (;;) {
@@ -26,7 +26,7 @@ export async function untilItWorks<T>(log: Log, attempt: () => Promise<T>): Prom
   }
 }
 
-/** Our own `host:port` among those of all operators on the control network. */
+/** Returns this operator's `host:port` on the control network. */
 export async function ownAddress(): Promise<string> {
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const operators = await lookup(`tasks.${OPERATOR_SERVICE}`, { all: true, family: 4 });
@@ -36,7 +36,7 @@ export async function ownAddress(): Promise<string> {
   throw new OperatingError('transient', 'NoControlAddress', message);
 }
 
-/** The image that the instances run, too, unless their spec names another. */
+/** Returns the default server image: `given`, or else the operator's own image. */
 export async function instanceImage(docker: Docker, given: string | null): Promise<string> {
   const image = given ?? (await ownImage(docker));
   if (image !== null) return image;

@@ -1,15 +1,15 @@
-/** Keeps the lead of the Swarm away from primaries, where a person has asked for that. */
+/** Moves the Swarm leadership away from nodes that run a primary, if the user has enabled this. */
 import { type Log } from '../adapters/log';
 import { messageOf } from '../core/errors';
 import { leadMove } from '../core/failover/swarm-lead';
 import { type NodeSeen } from '../core/observation';
 
 export interface SwarmLeadPorts {
-  /** What was begun is finished in any case. */
+  /** Whether new moves may start. An interrupted move is completed regardless. */
   readonly isWanted: boolean;
-  /** Demotes the manager that leads, and makes it a manager again. */
+  /** Demotes the Swarm leader to a worker, then promotes it to a manager again. */
   readonly move: (nodeId: string) => Promise<void>;
-  /** The second half alone. */
+  /** Completes an interrupted move by promoting the node. */
   readonly finish: (nodeId: string) => Promise<void>;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
@@ -22,7 +22,10 @@ export class SwarmLead {
     this.#ports = ports;
   }
 
-  /** To be called again and again by the operator that leads; `isQuiet`: nothing is being changed, nor was lately. */
+  /**
+   * Called periodically by the leading operator. `isQuiet` means that no change is in progress or
+   * has happened recently.
+   */
   async consider(
     nodes: readonly NodeSeen[],
     primaryNodes: ReadonlySet<string>,

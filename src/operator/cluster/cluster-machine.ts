@@ -1,48 +1,51 @@
 /**
- * The loop of one cluster: look, decide, apply, look again. The machine knows nothing of
- * PostgreSQL or Swarm; it asks whether there is something to do, and how an attempt went.
- * Docker events and reports only mean "look now".
+ * The control loop of one cluster: observe, decide, apply, repeat. The state machine is independent
+ * of PostgreSQL and Swarm; it sees only whether there are steps and whether they succeeded. Docker
+ * events and reports merely trigger the next iteration.
  */
 import { backoffMs } from '../../core/backoff';
 import { assign, fromPromise, setup } from 'xstate';
 import { type ErrorKind } from '../../core/errors';
 
-/** What the loop needs; the cluster's controller implements it. */
+/** The operations of the loop, implemented by the cluster's controller. */
 export interface ClusterLoop {
   /** Brings the observation up to date. */
   observe(): Promise<Done>;
-  /** Decides on what was observed; returns whether there are steps to apply. */
+  /** Evaluates the rules against the observation and returns whether there are steps to apply. */
   decide(): { readonly hasSteps: boolean };
   /** Applies the decision's steps in order. */
   apply(): Promise<Done>;
-  /** An attempt failed, the last of so many: remembers it for status, says what kind of failure it is. */
+  /** Records a failure for the status and classifies it. `inARow` counts consecutive failures. */
   failed(error: unknown, inARow: number): ErrorKind;
 }
 
-/** Promise actors return a value, so that nothing is mistaken for an outcome. */
+/** Promise actors return an explicit value, so that `undefined` cannot pass for a result. */
 export type Done = 'done';
 
-/** Without an event, look again after this long. */
+/** Interval between iterations when no event arrives. */
 const REST_MS = 2_000;
-/** After a failure wait this long, doubled each time up to the longest. */
+/** Initial retry delay. It doubles after each failure, up to the maximum. */
 const BACKOFF_MS = 500;
 const BACKOFF_MAX_MS = 10_000;
-/** `stale` means "look again now", but not for ever. */
+/** `stale` errors are retried without backoff until there are this many consecutive failures. */
 export const STALE_IN_A_ROW_MAX = 5;
 
 interface Context {
   readonly hasSteps: boolean;
-  /** Deciding itself has failed. */
+  /** True if `decide` threw an exception. */
   readonly isUndecided: boolean;
   readonly failures: number;
   readonly failure: ErrorKind | null;
-  /** An event came while the loop was busy. */
+  /** True if an event arrived while the loop was busy. */
   readonly isLookWanted: boolean;
 }
 
 type Events = { readonly type: 'LOOK' };
 
-/** An exception here would end the operator, and the next one, with all of their clusters. */
+/**
+ * Runs `decide` and catches exceptions. An uncaught one would crash this operator and then each
+ * successor, leaving all clusters unmanaged.
+ */
 function decided(loop: ClusterLoop, failures: number): Partial<Context> {
   try {
     return { hasSteps: loop.decide().hasSteps, isUndecided: false };
@@ -52,7 +55,6 @@ function decided(loop: ClusterLoop, failures: number): Partial<Context> {
   }
 }
 
-/** Builds the machine for one cluster. */
 export function clusterMachine(loop: ClusterLoop) {
   return setup({
     types: { context: {} as Context, events: {} as Events },

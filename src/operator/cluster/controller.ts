@@ -1,6 +1,6 @@
 /**
- * One cluster in the hands of the leader: the loop that looks, decides and applies. Holds nothing that
- * another leader would need; that is in the store.
+ * Runs the control loop for one cluster on the leading operator. All state that a successor needs
+ * is kept in the store.
  */
 import { type Login } from '../../core/postgres/logins';
 import { createActor, type Actor } from 'xstate';
@@ -36,10 +36,13 @@ import { Recorder } from './recorder';
 import { Suspicion } from './suspicion';
 import { SwarmView } from './swarm-view';
 
-/** Swarm may not answer for long, during an election: decisions go on with what was seen before. */
+/**
+ * Maximum wait for Swarm, which can stall during a leader election. After that, decisions use the
+ * previous observation.
+ */
 const SWARM_PATIENCE_MS = 1_500;
 
-/** For so long after a change of role has stopped writes nobody else's records are read. */
+/** For this long into a phase with write downtime, Docker events do not trigger record reloads. */
 const HURRY_MAX_MS = 1_000;
 
 /** The control loop evaluates conditions at most this often. */
@@ -54,15 +57,15 @@ export interface ControllerPorts {
   /** Image of the instances when the spec names none. */
   readonly image: string;
   readonly fingerprints: (cluster: string, uid: string) => Situation['fingerprints'];
-  /** Checked before every write: a leader that was frozen must not act on what it knew. */
+  /** Checked before every write, so that a leader that was frozen cannot act on stale state. */
   readonly isLeading: () => boolean;
-  /** For how long for certain: no lease may be longer. */
+  /** The guaranteed remaining time as leader. No lease may exceed it. */
   readonly leadingLeftMs: () => number;
-  /** Where the history is kept for longer than the store keeps it; absent: nowhere. */
+  /** Long-term event history. If absent, only the events in the state record are kept. */
   readonly journal?: Journal;
-  /** The cluster's records are gone. */
+  /** Called when the cluster's records have been deleted. */
   readonly onForgotten: (cluster: string) => void;
-  /** Absent: nobody wants to know. */
+  /** If absent, no metrics are collected. */
   readonly meter?: Pick<OperatorMeter, 'round' | 'decided'>;
 }
 
@@ -78,7 +81,7 @@ export class ClusterController implements ClusterLoop {
   readonly #instances: InstanceAnswers;
   readonly #history: ClusterHistory;
   readonly #actor: Actor<ReturnType<typeof clusterMachine>>;
-  /** The former leader's writes fail from now on: leases may be granted. */
+  /** True once the previous leader's writes are fenced off. Only then may leases be granted. */
   #isTaken = false;
   #decision: Decision | null = null;
   #troubles: Troubles = NO_TROUBLES;
@@ -141,10 +144,10 @@ export class ClusterController implements ClusterLoop {
     this.#actor = createActor(clusterMachine(loop));
   }
 
-  /** First makes every write of the leader before this one fail, then begins to look. */
+  /** Fences off the previous leader's writes by recording the new epoch, then starts the loop. */
   async start(): Promise<void> {
     await this.#reload();
-    // Reading takes its time: meanwhile somebody else may have taken the cluster over.
+    // Another operator may have taken over while the records were being read.
     this.#assertLeading();
     const { spec, state } = this.#records;
     if (spec === null) return;
@@ -155,7 +158,7 @@ export class ClusterController implements ClusterLoop {
     this.#assertLeading();
     this.#isTaken = true;
     const ttlMs = this.#records.state?.contract?.ttlMs ?? 0;
-    // No lease outlives the leadership of the one who granted it.
+    // A lease never outlasts the leadership of the operator that granted it.
     const longestMs = Math.min(ttlMs, LEADERSHIP_TIMING.leaseMs);
     this.#memory.note({ kind: 'taken-over', leasesForMs: areLeasesOver ? 0 : longestMs });
     this.#actor.start();
@@ -169,19 +172,22 @@ export class ClusterController implements ClusterLoop {
     this.#instances.release();
   }
 
-  /** Something may have changed; `what` says which knowledge is not to be trusted any more. */
+  /** Triggers an iteration of the loop. `what` names the data that may have changed. */
   look(what: 'reports' | 'swarm' | 'records'): void {
     if (what === 'swarm') this.#swarm.stale();
     if (what === 'records') this.#records.announced();
     this.#actor.send({ type: 'LOOK' });
   }
 
-  /** The uid from which the cluster's keys are derived; null before its first record. */
+  /** The uid from which the cluster's keys are derived, or null until the state record exists. */
   get uid(): string | null {
     return this.#records.state?.uid ?? null;
   }
 
-  /** Who follows the primary, for a comparison; null while anybody should and does not, or it changes. */
+  /**
+   * The primary and its standbys, as a string for detecting changes. Null if there is no running
+   * primary, the primary is changing, or an unfenced standby is not replicating.
+   */
   get formation(): string | null {
     const view = this.#memory.view();
     if (view?.primary?.asPrimary == null || view.state.change !== null) return null;
@@ -193,27 +199,27 @@ export class ClusterController implements ClusterLoop {
     return [primary, ...others].map(({ name }) => name).join(' ');
   }
 
-  /** Id of the node that the primary is tied to; null while there is no primary. */
+  /** ID of the primary's node, or null if there is no primary. */
   get primaryNode(): string | null {
     return this.#memory.view()?.primary?.nodeId ?? null;
   }
 
-  /** The owner has another password than the one that is derived for him. */
+  /** True if the owner's password differs from the derived one. */
   get isPasswordChanged(): boolean {
     return this.#memory.view()?.primary?.report?.isPasswordChanged === true;
   }
 
-  /** Roles of the spec that have another password than the one that is derived for them. */
+  /** The declared database roles whose passwords differ from the derived ones. */
   get passwordsChanged(): readonly string[] {
     return this.#memory.view()?.primary?.report?.declared?.passwordsChanged ?? [];
   }
 
-  /** Of a role whose password was changed by `pgswarm password`. */
+  /** Returns a role's password rotation state, or undefined if it was never rotated. */
   login(role: string): Login | undefined {
     return this.#records.state?.logins?.[role];
   }
 
-  /** `ClusterState.key` */
+  /** See `ClusterState.key`. */
   get key(): string | undefined {
     return this.#records.state?.key;
   }
@@ -222,32 +228,37 @@ export class ClusterController implements ClusterLoop {
     return this.#records.spec;
   }
 
-  /** Takes an instance's report and answers what it shall be; null when the server is unknown. */
+  /**
+   * Processes a report and returns the response with the server's assignment. Returns null if the
+   * server is unknown or the takeover is incomplete.
+   */
   report(report: Report): HeartbeatAnswer | null {
     return this.#isTaken ? this.#instances.report(report) : null;
   }
 
-  /** Resolves when the server's assignment is not the one with this digest any more. */
+  /** Resolves when the server's assignment no longer matches the digest in the request. */
   waitForChange(question: WatchRequest, signal: AbortSignal): Promise<void> {
     return this.#instances.waitForChange(question, signal);
   }
 
-  /** What the server is to be by now, for one whose question was held until that changed; null: it has to report. */
+  /** Returns the new assignment after a long poll, or null if the server must report to get it. */
   news(question: WatchRequest): HeartbeatAnswer | null {
     return this.#isTaken ? this.#instances.news(question) : null;
   }
 
-  /** A file was refused; the last good spec stays in force. */
+  /**
+   * Records why a file was rejected, or clears that with null. The last valid spec still applies.
+   */
   refuseSpec(specRefusal: string | null): void {
     this.#troubles = { ...this.#troubles, specRefusal };
   }
 
-  /** The Git repository is not followed as it should be; null: it is. */
+  /** Records a problem with the Git source, or clears it with null. */
   troubleSource(source: SourceTrouble | null): void {
     this.#troubles = { ...this.#troubles, source };
   }
 
-  /** null until the cluster has been looked at once. */
+  /** Returns null until the cluster's records have been loaded. */
   status(): Status | null {
     const view = this.#memory.view();
     if (view === null) return null;
@@ -256,26 +267,26 @@ export class ClusterController implements ClusterLoop {
     return statusOf(view, this.#decision ?? decide(view.situation), conditions);
   }
 
-  /** What the web page shows of it; null until the cluster has been looked at once. */
+  /** Returns the data for the web page, or null before the first decision. */
   detail(): ClusterDetail | null {
     const [status, state] = [this.status(), this.#records.state];
     if (status === null || state === null || this.#decision === null) return null;
     return detailOf(status, state, this.#decision);
   }
 
-  /** What the CLI needs to decide for itself: reports with their age, and the present phase's. */
+  /** Returns the reports and timestamps that the CLI needs to evaluate the rules locally. */
   observation(): Observation {
     return this.#memory.observation();
   }
 
-  /** Since then (ISO 8601; empty: all), as far as anybody has kept it. */
+  /** Returns the retained history from `since` (ISO 8601), or all of it if `since` is empty. */
   async history(since: string): Promise<readonly HistoryEntry[]> {
     const kept = (await this.#ports.journal?.read(this.cluster, since)) ?? [];
     const events = this.#records.state?.events.filter(({ at }) => at >= since) ?? [];
     return mergedHistory(kept, events);
   }
 
-  /** What was seen and decided lately: recordings to be replayed, each in gzipped JSON. */
+  /** Returns recent observations and decisions as replayable recordings in gzipped JSON. */
   async recordings(): Promise<readonly Buffer[]> {
     return await this.#recorder.recordings();
   }
@@ -285,7 +296,7 @@ export class ClusterController implements ClusterLoop {
   async observe(): Promise<Done> {
     await this.#reload();
     this.#history.noted(this.#records.state, this.#records.spec?.value ?? null);
-    // An announcement of Docker's may have been missed: people write records, too.
+    // Reload periodically: the CLI also writes records, and Docker events can be missed.
     if (this.#swarm.isOld) this.#records.stale();
     const silence = await this.#swarm.refresh(this.#isRoleChanging() ? 0 : SWARM_PATIENCE_MS);
     if (silence !== null) this.#fail(silence);
@@ -347,7 +358,7 @@ export class ClusterController implements ClusterLoop {
     return kind;
   }
 
-  /** `null`: nothing has failed since. */
+  /** Records the latest failure, or clears it with null. */
   #fail(failure: string | null): void {
     this.#troubles = { ...this.#troubles, failure };
   }
@@ -397,7 +408,7 @@ export class ClusterController implements ClusterLoop {
   async #reload(): Promise<void> {
     await this.#records.refresh(this.#isHurried());
     if (this.#records.spec === null) this.#ports.onForgotten(this.cluster);
-    // Time alone may have changed what a server is to be.
+    // Assignments can change with time even if the records have not.
     this.#instances.wake();
   }
 
@@ -408,14 +419,17 @@ export class ClusterController implements ClusterLoop {
     this.#suspicion.begin(server);
   }
 
-  /** By the clock, and by the record: a later leader's epoch in it ends this one's writing for good. */
+  /**
+   * Checks leadership against both the clock and the state record. Once the record has a higher
+   * epoch, this controller can never write again.
+   */
   #assertLeading(state: ClusterState | null = this.#records.state): void {
     const epoch = state?.leaderEpoch ?? this.#reign.epoch;
     if (this.#ports.isLeading() && epoch <= this.#reign.epoch) return;
     throw new OperatingError('refused', 'NotLeading', 'this operator does not lead any more');
   }
 
-  /** A change of role has reached the point at which nobody can write, and that was a moment ago. */
+  /** True at the start of a switchover or failover phase in which no server accepts writes. */
   #isHurried(): boolean {
     const sinceMs = this.#memory.now.phase?.sinceMs ?? -Infinity;
     return this.#isRoleChanging() && this.#ports.clock.monotonicMs() - sinceMs < HURRY_MAX_MS;

@@ -1,4 +1,4 @@
-/** What the leader writes down of one cluster: its own decisions, and what others have recorded. */
+/** Writes the leading operator's decisions and the state record's events to the journal. */
 import { type Decision } from '../../core/decide';
 import { evidenceOf, sourceText, type HistoryEntry } from '../../core/history';
 import { type View } from '../../core/situation';
@@ -18,7 +18,7 @@ export class ClusterHistory {
     this.#journal = journal;
   }
 
-  /** A record was read or written: people and earlier leaders have left events in it. */
+  /** Journals new spec generations and events, including those from users and previous leaders. */
   noted(state: ClusterState | null, spec: SpecRecord | null): void {
     if (this.#journal === null || state === null) return;
     if (state.events !== this.#events) {
@@ -30,7 +30,7 @@ export class ClusterHistory {
     this.#journal.add(this.#cluster, [acceptance(spec, state)]);
   }
 
-  /** Its steps are done. */
+  /** Journals a decision after its steps have been applied. */
   decided({ rule, because, steps }: Decision, view: View, durationMs: number): void {
     const { record, now } = view.situation;
     const known = new Set(view.state.events);

@@ -1,4 +1,4 @@
-/** What the leader tells the instances of a cluster: what each shall be, and for how long it may write. */
+/** Responds to a cluster's instance managers with their assignments and the primary's lease. */
 import { createHash } from 'node:crypto';
 import { type WatchRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
@@ -19,11 +19,11 @@ export interface InstanceAnswersPorts {
   readonly memory: ClusterMemory;
   readonly clock: Clock;
   readonly log: Log;
-  /** Nothing of our own is on its way into the store: leases may be granted by what is known here. */
+  /** True if no write by this operator is outstanding, so leases can rely on the cached state. */
   readonly isCertain: () => boolean;
-  /** For how long this operator leads for certain: no lease may be longer. */
+  /** The guaranteed remaining time as leader. No lease may exceed it. */
   readonly leadingLeftMs: () => number;
-  /** There is something to decide on. */
+  /** Called when a report requires a new decision. */
   readonly onNews: () => void;
   readonly onHangUp: (server: string) => void;
 }
@@ -37,7 +37,7 @@ export class InstanceAnswers {
     this.#watchers = new Watchers((bootIds) => ports.memory.note({ kind: 'connected', bootIds }));
   }
 
-  /** Takes an instance's report and answers what it shall be; null when the server is unknown. */
+  /** Processes a report and returns the response, or null if the server is unknown. */
   report(report: Report): HeartbeatAnswer | null {
     const { memory } = this.#ports;
     const outcome = this.#enter(report);
@@ -54,8 +54,9 @@ export class InstanceAnswers {
   }
 
   /**
-   * What a server is to be by now that has asked to be told. null: it has to report first, because it is primary
-   * already, and needs a lease that counts from its report.
+   * Returns the new assignment after a long poll, or null if it is unchanged or the server must
+   * report first. A server that remains primary must report, because its lease is measured from the
+   * time it sends the report.
    */
   news({ server, bootId, digest }: WatchRequest): HeartbeatAnswer | null {
     const view = this.#ports.memory.view();
@@ -81,7 +82,10 @@ export class InstanceAnswers {
     return { assignment, leaseMs, positions, archivePauseMs, now, atMs, ...offSite };
   }
 
-  /** `repeated`: played again, or overtaken, and not kept; `news`: more than positions differ. */
+  /**
+   * Stores and classifies a report. `repeated` means a duplicate or out-of-order report, which is
+   * discarded. `news` means that more than the WAL positions changed.
+   */
   #enter(report: Report): 'repeated' | 'same' | 'news' {
     const { memory } = this.#ports;
     const { reports } = memory.now;
@@ -102,10 +106,10 @@ export class InstanceAnswers {
     }
   }
 
-  /** One server that says what nobody understands must not keep the others from being looked after. */
+  /** Rejects a report that cannot be processed, so that it does not block the whole cluster. */
   #requireSense(report: Report, view: View | null): void {
     const trouble = troubleWith(view, report.server);
-    // Where nothing can be decided without it either, it is not to blame.
+    // If processing also fails without this report, the report is not the cause.
     if (trouble === null || troubleWith(this.#ports.memory.view(), report.server) !== null) return;
     this.#refuse(report, trouble);
   }
@@ -120,12 +124,12 @@ export class InstanceAnswers {
   }
 
   /**
-   * What the primary is granted with this answer, and entered before it is sent. One that is being
-   * stopped for a switchover, or with its cluster, is granted more time; one that was taken for lost
-   * is not.
+   * Grants the primary a lease and returns its duration, or null if none is granted. The lease is
+   * recorded before the response is sent. A primary that is stopping for a switchover or cluster
+   * deletion still gets renewals; one that is considered failed does not.
    */
   #lease(view: View, { server, taskId, postgres }: Report, { task }: Assignment): number | null {
-    // What is not known to be true is no ground for a lease.
+    // Never grant a lease while the contents of the state record are uncertain.
     if (server !== view.state.primary || !this.#ports.isCertain()) return null;
     const isDeleted = view.situation.record.deletion !== null;
     const isStopping =
@@ -139,7 +143,7 @@ export class InstanceAnswers {
     return leaseMs;
   }
 
-  /** Resolves when the server's assignment is not the one with this digest any more. */
+  /** Resolves when the server's assignment no longer matches the digest in the request. */
   waitForChange(question: WatchRequest, signal: AbortSignal): Promise<void> {
     const { server, bootId = '' } = question;
     const watching = this.#watchers.wait(question, signal, () => {
@@ -150,7 +154,7 @@ export class InstanceAnswers {
     return watching;
   }
 
-  /** Answers those for whom there is something new. */
+  /** Completes the long polls of servers whose assignments have changed. */
   wake(): void {
     if (this.#watchers.isEmpty) return;
     const view = this.#ports.memory.view();
@@ -160,12 +164,12 @@ export class InstanceAnswers {
     });
   }
 
-  /** They ask whoever leads then. */
+  /** Completes all long polls, so that the instance managers contact the next leader. */
   release(): void {
     this.#watchers.release();
   }
 }
 
-/** What an instance has been told, in short; both sides compute it over the same text. */
+/** Hashes an assignment. The operator and the instance manager must hash the same JSON text. */
 export const digestOf = (assignment: Assignment): string =>
   createHash('sha256').update(JSON.stringify(assignment)).digest('hex');

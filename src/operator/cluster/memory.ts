@@ -1,6 +1,6 @@
 /**
- * What the leader knows of one cluster, kept up to date event by event. The decisions are pure; this is
- * where the clock comes in.
+ * Holds the leading operator's in-memory state for one cluster and updates it with each event. The
+ * core functions are pure, so this class supplies the clock.
  */
 import {
   emptyMemory,
@@ -22,12 +22,12 @@ export interface ClusterMemoryPorts {
   readonly image: string;
   readonly fingerprints: (uid: string) => Situation['fingerprints'];
   readonly leaderEpoch: number;
-  /** The last lease is over: nothing else may happen at that moment. */
+  /** Called when the last lease expires, because no other event may trigger a decision then. */
   readonly onLeasesOver: () => void;
   readonly recorder: Recorder;
 }
 
-/** An event that may be taken for true, with all that follows from it. */
+/** An event and the memory that would result from it. `take` commits it. */
 export interface Candidate {
   readonly event: MemoryEvent;
   readonly atMs: number;
@@ -72,7 +72,7 @@ export class ClusterMemory {
     return observationOf(this.#memory, this.#ports.clock.monotonicMs());
   }
 
-  /** null while there is no spec. */
+  /** Returns null if there is no spec. */
   situation(memory = this.#memory): Situation | null {
     const { record, state } = memory;
     if (record === null) return null;
@@ -91,7 +91,7 @@ export class ClusterMemory {
     };
   }
 
-  /** null before the cluster has its first record. */
+  /** Returns null until the cluster has a state record. */
   view(memory = this.#memory): View | null {
     const situation = this.situation(memory);
     return situation?.state == null ? null : viewOf(situation, situation.state);

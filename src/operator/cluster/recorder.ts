@@ -1,6 +1,7 @@
 /**
- * What one leader has seen and decided of a cluster around every change, in memory, packed. While nothing
- * changes nothing is kept: the memory at the last decision is all that a recording has to begin with.
+ * Records the events and decisions around each change to a cluster, compressed and in memory.
+ * Periods without changes are discarded, because a recording needs only the memory at the last
+ * decision as its starting point.
  */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -10,7 +11,7 @@ import { type Memory } from '../../core/memory/memory';
 import { type Recording } from '../../core/memory/recording';
 import { type Situation } from '../../core/situation';
 
-/** However long it takes until a cluster rests. */
+/** Limits the size of a recording if the cluster takes a long time to settle. */
 const ENTRIES_MAX = 1000;
 const RECORDINGS_MAX = 60;
 
@@ -24,7 +25,7 @@ export class Recorder {
   #hasChanged = false;
   #packed: readonly Promise<Buffer>[] = [];
 
-  /** `before`: what was known until then. */
+  /** `before` is the memory before the event. */
   noted(before: Memory, event: MemoryEvent, atMs: number): void {
     this.#from ??= before;
     this.#entries.push({ atMs, event });

@@ -1,7 +1,7 @@
 /**
- * A cluster's records in the store, as one leader has read or written them last. Between a write
- * and its answer nobody knows what the record says: a leader that went on by its old copy could
- * grant a lease to a primary that its own write has just taken the role from.
+ * Caches a cluster's records as this leader last read or wrote them. While a write is
+ * unacknowledged, the contents of the state record are unknown. A leader that relied on its cached
+ * copy could then grant a lease to a primary that its own write has just demoted.
  */
 import { answerWithin } from '../../adapters/time-limit';
 import { OperatingError } from '../../core/errors';
@@ -10,15 +10,15 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 
-/** After so long an answer is taken for lost; Raft elects, and another leader may be about to. */
+/** Timeout for store calls. Raft may be holding an election, and another operator may take over. */
 const CALL_MAX_MS = 4_000;
 
 export interface ClusterRecordsPorts {
   readonly cluster: string;
   readonly store: Store;
-  /** Throws when this operator may not write any more. */
+  /** Throws if this operator is no longer allowed to write. */
   readonly assertLeading: (state: ClusterState) => void;
-  /** They were read or written: at once, before anybody else does anything. */
+  /** Called synchronously after each read or write, before other code can use the old state. */
   readonly onKnown: (record: SpecRecord | null, state: ClusterState | null) => void;
 }
 
@@ -27,10 +27,10 @@ export class ClusterRecords {
   #spec: StoredRecord<SpecRecord> | null = null;
   #state: StoredRecord<ClusterState> | null = null;
   #isStale = true;
-  /** Docker has announced a change, which may be our own. */
+  /** True if Docker reported a change, which may be this operator's own write. */
   #isInQuestion = false;
   #isCertain = true;
-  /** A write may still be on its way. */
+  /** True if a failed write may still take effect. */
   #isUnsettled = false;
 
   constructor(ports: ClusterRecordsPorts) {
@@ -45,24 +45,24 @@ export class ClusterRecords {
     return this.#state?.value ?? null;
   }
 
-  /** Nothing of our own is on its way: leases may be granted by what is known here. */
+  /** True if no write by this operator is outstanding, so leases can rely on the cached state. */
   get isCertain(): boolean {
     return this.#isCertain;
   }
 
-  /** Somebody has written, or may have: read again before the next decision. */
+  /** Forces a reload before the next decision, because the records may have changed. */
   stale(): void {
     this.#isStale = true;
   }
 
-  /** The same by Docker's word alone, which comes for our own writes, too. */
+  /** Requests a deferrable reload after a Docker event. This operator's writes cause events too. */
   announced(): void {
     this.#isInQuestion = true;
   }
 
   /**
-   * `isHurried`: what others have written can wait. Nothing is overwritten: every write names the version that it
-   * replaces.
+   * Reloads the records if needed. `isHurried` defers reloads that only a Docker event requested.
+   * This cannot lose another writer's update, because every write uses compare-and-set.
    */
   async refresh(isHurried = false): Promise<void> {
     if (!this.#isStale && (isHurried || !this.#isInQuestion)) return;
@@ -76,7 +76,7 @@ export class ClusterRecords {
     }
   }
 
-  /** By compare-and-set; rejects with `stale` when anybody has written since it was read. */
+  /** Writes by compare-and-set. Rejects with `stale` if the record changed since it was read. */
   async write(next: ClusterState): Promise<void> {
     this.#isCertain = false;
     try {
@@ -113,7 +113,7 @@ export class ClusterRecords {
     this.#isCertain = true;
   }
 
-  /** A write that is still on its way names a version that is gone once this one has counted. */
+  /** Rewrites the record to advance its version, so that any write still in flight fails. */
   async #settle(state: StoredRecord<ClusterState>): Promise<void> {
     this.#ports.assertLeading(state.value);
     this.#know(await answered(this.#ports.store.update(state, state.value)));

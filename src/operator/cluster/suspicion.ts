@@ -1,26 +1,27 @@
 /**
- * A primary that has hung up may have died: its node tells Swarm, but Swarm tells nobody. So it is
- * asked about its container again and again, until the primary is heard again or the lease has answered the question.
+ * Polls Swarm for the primary's container after the primary disconnects. The node reports a
+ * container exit to Swarm, but Swarm emits no event for it. Polling stops when the primary reports
+ * again or is replaced, or after `LASTS_MS`, when lease expiry takes over.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Clock } from '../../core/ports';
 import { ignoreAbort } from '../../adapters/abort';
 
 const LASTS_MS = 6_000;
-/** In many small steps first: nobody can write until the answer has changed. */
+/** Poll rapidly at first, because any delay in detection adds to the write downtime. */
 const POLL_MS = 20;
 const POLL_GROWTH = 1.1;
-/** What Swarm says is looked at as a whole then, and decided on: there is nothing to hurry any more. */
+/** Slower interval once the exit is known. The control loop then reads Swarm and decides. */
 const KNOWN_MS = 500;
 
 export interface SuspicionPorts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  /** When the server was last heard; null: never. */
+  /** Returns the time of the server's last report, or null if it has never reported. */
   readonly heardAtMs: (server: string) => number | null;
   readonly isPrimary: (server: string) => boolean;
-  /** Whether its container has ended, by Swarm's word. */
+  /** Asks Swarm whether the server's container has exited. */
   readonly hasEnded: (server: string) => Promise<boolean>;
-  /** It has. */
+  /** Called when Swarm confirms the exit. */
   readonly onEnded: () => void;
 }
 
@@ -51,7 +52,7 @@ export class Suspicion {
       isPrimary(server) &&
       (heardAtMs(server) ?? 0) <= sinceMs;
     for (let pollMs = POLL_MS; isOpen(); pollMs *= POLL_GROWTH) {
-      // Without an answer nothing is known.
+      // A failed query is not evidence that the container has exited.
       const isEnded = await hasEnded(server).catch(() => false);
       if (isEnded && isOpen()) onEnded();
       await sleep(isEnded ? KNOWN_MS : pollMs, undefined, { signal }).catch(ignoreAbort);

@@ -1,11 +1,11 @@
-/** What one leader has seen of Swarm for one cluster, and when it is to look again. */
+/** Keeps the leading operator's observation of Swarm up to date for one cluster. */
 import { messageOf } from '../../core/errors';
 import { type SwarmSeen } from '../../core/observation';
 import { type Clock, type Swarm } from '../../core/ports';
 
-/** Swarm is looked at again after this long, even when it has announced no change. */
+/** Refresh interval when Docker reports no changes. */
 const REFRESH_MS = 15_000;
-/** Clusters whose sight has become old at about the same time share the new one. */
+/** A periodic refresh may reuse another cluster's query up to this age. */
 const SHARED_MS = 2_000;
 
 export interface SwarmViewPorts {
@@ -13,7 +13,7 @@ export interface SwarmViewPorts {
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly clock: Clock;
   readonly onSeen: (seen: SwarmSeen) => void;
-  /** An answer has come for which nobody waited any more. */
+  /** Called when a response arrives after `refresh` has stopped waiting for it. */
   readonly onLate: () => void;
   /** Called when a request fails, unless the previous one failed in the same way. */
   readonly onFailure: (message: string) => void;
@@ -35,14 +35,15 @@ export class SwarmView {
     return this.#ports.clock.monotonicMs() - this.#seenAtMs > REFRESH_MS;
   }
 
-  /** Something is different, by Docker's word or by a step of our own. */
+  /** Marks the observation as outdated after a Docker event or an applied step. */
   stale(): void {
     this.#isStale = true;
   }
 
   /**
-   * Looks again where that is due. Waits for the answer, but never long: Swarm may be electing, and
-   * a primary that is lost is replaced without it. Returns why Swarm has not answered.
+   * Refreshes the observation if needed. Waits at most `patienceMs`, because Swarm may be electing
+   * a leader and a failover does not depend on this query. Returns the latest error message, or
+   * null if there is none.
    */
   async refresh(patienceMs: number): Promise<string | null> {
     if (!this.#isStale && !this.isOld) return null;

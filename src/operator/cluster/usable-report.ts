@@ -1,4 +1,4 @@
-/** Whether what the servers have said can be used: versions may differ, and a report is only JSON. */
+/** Checks that reports are usable. They are untyped JSON, possibly from a different version. */
 import { assignmentIn, positionsIn } from '../../core/assignment';
 import { decide } from '../../core/decide';
 import { messageOf } from '../../core/errors';
@@ -6,9 +6,9 @@ import { type View } from '../../core/situation';
 import { statusOf } from '../../core/status';
 
 /**
- * What goes wrong with the report of `server` when somebody decides, answers a server, or asks for the
- * status; null: nothing. A primary whose report is refused has no lease: what only the status does not
- * understand must not end its writes.
+ * Computes the decision, status and assignments with the report of `server`, and returns the
+ * resulting error message, or null on success. The status is skipped for the primary: a rejected
+ * report gets no lease, and an error that affects only the status must not stop writes.
  */
 export function troubleWith(view: View | null, server: string): string | null {
   if (view === null) return null;

@@ -1,6 +1,6 @@
 import { type WatchRequest } from '../../adapters/control/server';
 
-/** Instances that wait to be told something new, each with the digest of what it was told last. */
+/** A pending long poll from an instance manager, with the digest of its last assignment. */
 interface Watcher extends WatchRequest {
   readonly resolve: () => void;
 }
@@ -9,14 +9,14 @@ export class Watchers {
   readonly #waiting = new Set<Watcher>();
   readonly #onConnected: (bootIds: readonly string[]) => void;
 
-  /** `onConnected` is told by whom there are questions, by boot id, whenever that changes. */
+  /** `onConnected` receives the boot IDs of all pending long polls whenever one starts or ends. */
   constructor(onConnected: (bootIds: readonly string[]) => void) {
     this.#onConnected = onConnected;
   }
 
   /**
-   * Resolves when the server is to be told something else, or when `signal` strikes; `onHangUp` is
-   * called when that is because the connection was closed, and not because the time was over.
+   * Resolves when the server's assignment changes or `signal` is aborted. Calls `onHangUp` if the
+   * abort was caused by a closed connection rather than a timeout.
    */
   wait(question: WatchRequest, signal: AbortSignal, onHangUp: () => void): Promise<void> {
     return new Promise((resolve) => {
@@ -35,7 +35,7 @@ export class Watchers {
     return this.#waiting.size === 0;
   }
 
-  /** Answers those for whom there is something new; null: nothing is known of that server. */
+  /** Completes the polls whose digest has changed. `digestFor` returns null for unknown servers. */
   wake(digestFor: (server: string) => string | null): void {
     for (const watcher of this.#waiting) {
       const digest = digestFor(watcher.server);
@@ -43,7 +43,7 @@ export class Watchers {
     }
   }
 
-  /** Answers all of them: they ask whoever leads then. */
+  /** Completes all long polls, so that the instance managers contact the next leader. */
   release(): void {
     for (const watcher of this.#waiting) this.#answer(watcher);
   }

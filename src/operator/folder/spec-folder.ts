@@ -1,7 +1,7 @@
 /**
- * Follows a folder of cluster files. A file is applied when its content changes while this
- * operator leads, or when its content was never applied before: an operator that takes over with
- * an old copy of the folder must not move the primary back. A file that vanishes changes nothing.
+ * Watches a folder of cluster files. A file is applied if its contents change while this operator
+ * is the leader, or if those contents were never applied before. This keeps a new leader with an
+ * outdated copy of the folder from switching the primary back. Deleting a file has no effect.
  */
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
@@ -12,9 +12,9 @@ import { type Spec } from '../../core/spec/spec';
 import { stampOf } from '../../adapters/files/stamp';
 import { type Log } from '../../adapters/log';
 
-/** Editors replace files, network file systems do not notify: looking is the one way that works. */
+/** Polling is needed because editors replace files and network file systems send no events. */
 const POLL_MS = 1_000;
-/** A file that has just changed may be half written: it must be the same one so much later. */
+/** A modified file may be partly written, so it must stay unchanged for this long. */
 const SETTLE_MS = 200;
 
 export interface FolderPorts {
@@ -23,7 +23,7 @@ export interface FolderPorts {
   readonly validate: (
     path: string,
   ) => Promise<{ spec: Spec | null; document: unknown; findings: readonly Finding[] }>;
-  /** Digests of contents that were applied before, for this cluster. */
+  /** Returns the digests of the files previously applied to this cluster. */
   readonly appliedDigests: (cluster: string) => Promise<readonly string[]>;
   readonly accept: (file: ValidFile) => Promise<void>;
   readonly refuse: (path: string, document: unknown, message: string) => void;
@@ -36,7 +36,7 @@ export interface ValidFile {
   readonly document: unknown;
 }
 
-/** Hidden files are those that editors keep beside the one that is edited. */
+/** Skips hidden files, which editors create next to the file being edited. */
 const isClusterFile = (name: string): boolean => /^[^.].*\.ya?ml$/.test(name);
 
 export class SpecFolder {
@@ -44,7 +44,7 @@ export class SpecFolder {
   readonly #ports: FolderPorts;
   /** Last content seen, by path. */
   readonly #seen = new Map<string, { readonly stamp: string; readonly digest: string }>();
-  /** Stamps of files that have changed since, by path. */
+  /** Stamps of modified files that have not settled yet, by path. */
   readonly #moving = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = true;
@@ -54,7 +54,7 @@ export class SpecFolder {
     this.#ports = ports;
   }
 
-  /** Begins to follow; what the folder holds now counts as seen only where it was applied before. */
+  /** Starts watching. Existing files are applied unless their contents were applied before. */
   start(): void {
     this.#isStopped = false;
     this.#seen.clear();
@@ -95,7 +95,7 @@ export class SpecFolder {
       .update(await readFile(path))
       .digest('hex');
     const { spec, document, findings } = await this.#ports.validate(path);
-    // It was read twice: written in between, it may be two files.
+    // The file was read twice. If it changed in between, the digest may not match the spec.
     if ((await stampOf(path)) !== stamp) return 'moving';
     if (before?.digest !== digest) await this.#offer({ path, digest, spec, document }, findings);
     this.#seen.set(path, { stamp, digest });

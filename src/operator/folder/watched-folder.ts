@@ -1,4 +1,4 @@
-/** Connects the watched folder with the store: valid files are accepted, others are shown. */
+/** Stores valid specs from the watched folder and reports invalid ones. */
 import { validate, readDocument } from '../../adapters/files/documents';
 import { type Log } from '../../adapters/log';
 import { NO_CLUSTER, specRecordName } from '../../core/names';
@@ -18,7 +18,7 @@ interface FolderSurroundings {
   readonly allowed: Allowed;
 }
 
-/** null when no folder is to be watched. */
+/** Returns null if no folder is configured. */
 export function watchFolder(
   folder: string | null,
   { store, swarm, operator, log, clock, allowed }: FolderSurroundings,
@@ -54,7 +54,7 @@ export function watchFolder(
   });
 }
 
-/** The cluster that a faulty file is about, as far as it can be told. */
+/** Extracts the cluster name from an invalid file, if possible. */
 function nameOf(document: unknown): string | null {
   const name = (document as { metadata?: { name?: unknown } } | null | undefined)?.metadata?.name;
   return typeof name === 'string' ? name : null;

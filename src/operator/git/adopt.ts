@@ -1,4 +1,4 @@
-/** `failback: adopt`: writes the primary that there is into the file of the cluster, by a commit. */
+/** `failback: adopt`: pushes a commit that declares the current primary in the cluster file. */
 import { type ReadFile } from '../../adapters/git/files';
 import { editPrimary } from '../../adapters/files/edit-primary';
 import { type GitRepository } from '../../adapters/git/repository';
@@ -17,12 +17,12 @@ export interface AdoptPorts {
 }
 
 export interface Adopted {
-  /** The branch has moved, by us or by somebody else: look again now. */
+  /** True if this operator or another writer advanced the branch, so it must be fetched again. */
   readonly isMoved: boolean;
   readonly troubles: ReadonlyMap<string, SourceTrouble>;
 }
 
-/** Only what is in force exactly as it stands at the head is changed. */
+/** Edits a file only if its version at the branch head is exactly the one that was applied. */
 export async function adoptAll(
   ports: AdoptPorts,
   { commit, fates, files, records }: Round,
@@ -38,7 +38,7 @@ export async function adoptAll(
     const file = files.find((each) => each.cluster === cluster);
     if (adoption === null || file === undefined || !isApplied(file, record)) continue;
     try {
-      // The next commit must come on top of this one.
+      // Push only one commit per round, because the next must be based on the new head.
       await adopt(ports, adoption, { file, head: commit.id }, signal);
       return { isMoved: true, troubles };
     } catch (error) {

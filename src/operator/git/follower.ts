@@ -1,6 +1,6 @@
 /**
- * Follows a branch while this operator leads: looks at it again and again, at once when the
- * webhook says so, and ever less often while the Git server does not answer.
+ * Polls a Git branch while this operator is the leader. A webhook triggers an immediate poll, and
+ * failures are retried with exponential backoff.
  */
 import { backoffMs } from '../../core/backoff';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,22 +17,22 @@ export interface FollowerPorts {
   readonly pollMs: number;
   readonly look: (signal: AbortSignal) => Promise<Round>;
   readonly adopt: (round: Round, signal: AbortSignal) => Promise<Adopted>;
-  /** What is wrong with the source as a whole, for every cluster that comes from it. */
+  /** Reports a problem with the repository, which affects all clusters defined in it. */
   readonly troubled: (trouble: SourceTrouble) => void;
-  /** What is wrong for each cluster, after a look that worked. */
+  /** Reports the per-cluster results of a successful poll. */
   readonly seen: (round: Round, adopted: Adopted) => void;
-  /** What became of the commit, whenever that is another thing than before. */
+  /** Publishes the outcome of a commit. Called only when the commit or its outcome changes. */
   readonly report: (round: Round) => void;
 }
 
 const BACKOFF_MAX_MS = 5 * 60_000;
-/** Between two looks: while nothing works twice as long each time, up to five minutes. */
+/** Returns the polling delay, which doubles with each consecutive failure up to five minutes. */
 export const restMs = (pollMs: number, failures: number): number =>
   Math.max(pollMs, backoffMs(failures + 1, pollMs, BACKOFF_MAX_MS));
 
-/** A webhook can be sent again by whoever has seen it: no more often is looked because of one. */
+/** Rate limit for polls triggered by webhooks, because a captured webhook can be replayed. */
 const ASKED_EVERY_MS = 500;
-/** Others push as well: so often in a row it is done again at once. */
+/** Maximum number of consecutive immediate retries after concurrent changes. */
 const RACES_MAX = 5;
 
 export class GitFollower {
@@ -60,7 +60,7 @@ export class GitFollower {
     this.#stop = null;
   }
 
-  /** Something was pushed. */
+  /** Requests an immediate poll after a push. */
   look(): void {
     this.#isAsked = true;
     this.#wake?.abort();
@@ -102,7 +102,7 @@ export class GitFollower {
       this.#trouble = null;
       return adopted.isMoved ? 'moved' : 'done';
     } catch (error) {
-      // Somebody has written meanwhile; nothing is wrong.
+      // A concurrent write needs a retry but does not count as a failure.
       if (error instanceof OperatingError && error.kind === 'stale') return 'moved';
       if (signal.aborted) return 'failed';
       const message = messageOf(error);
@@ -119,7 +119,7 @@ export class GitFollower {
   #tell(round: Round): void {
     const { commit, fates } = round;
     const isNews = (fate: Fate): boolean => fate.outcome !== 'unchanged';
-    // Applied by one look, it is unchanged for the next one.
+    // Ignore `applied`, which becomes `unchanged` at the next poll and would be reported twice.
     const verdict = fates.filter((fate) => isNews(fate) && fate.outcome !== 'applied');
     const key = JSON.stringify([commit.id, verdict]);
     if (key === this.#reported) return;
@@ -137,7 +137,7 @@ export class GitFollower {
   }
 }
 
-/** Until the signal at most. */
+/** Sleeps for `ms`, or until `signal` is aborted. */
 async function sleep(ms: number, signal: AbortSignal): Promise<void> {
   if (ms > 0) await pause(ms, undefined, { signal }).catch(ignoreAbort);
 }

@@ -1,6 +1,6 @@
 /**
- * One look at the branch: fetched, its files read, and done for each cluster what `core/git/follow`
- * says. What is wrong with one cluster's file is that cluster's affair.
+ * One poll of the branch: fetches it, reads the files, and performs the action that
+ * `core/git/follow` selects for each cluster. An invalid file does not block other clusters.
  */
 import { clusterOf, type GitFiles, type ReadFile } from '../../adapters/git/files';
 import { type GitRepository } from '../../adapters/git/repository';
@@ -14,17 +14,17 @@ import { type SpecRecord } from '../../core/spec/spec';
 import { type SourceTrouble } from '../../core/status';
 import { type SpecOffer, type Acceptance } from '../accept-spec';
 
-/** What became of a file, or of the cluster that it is about. */
+/** The outcome for one file or its cluster. */
 export interface Fate {
-  /** null: of no cluster that could be told. */
+  /** Null if the cluster could not be identified. */
   readonly cluster: string | null;
   readonly path: string;
   readonly outcome: 'applied' | 'unchanged' | 'refused' | 'held' | 'deleted';
-  /** The spec's, once it was applied. */
+  /** The spec's generation, if the file was accepted in this round. */
   readonly generation: number | null;
-  /** For a person; null: there is nothing to say. */
+  /** An explanation for the user, or null if none is needed. */
   readonly message: string | null;
-  /** The condition that it raises beside, or instead of, a refused spec. */
+  /** A source problem to report in addition to, or instead of, a rejected spec. */
   readonly trouble: SourceTrouble | null;
 }
 
@@ -40,12 +40,12 @@ export interface RoundPorts {
   readonly repository: GitRepository;
   readonly files: GitFiles;
   readonly records: () => Promise<readonly SpecRecord[]>;
-  /** Cross-cluster checks included. */
+  /** Validates a document, including the cross-cluster checks. */
   readonly validate: (document: unknown) => Promise<Validated>;
   readonly accept: (offer: Omit<SpecOffer, 'now' | 'digest'>) => Promise<Acceptance>;
-  /** `stale` when it is not any more as it was when this was decided. */
+  /** Marks a cluster for deletion. Rejects with `stale` if its Git origin or policy has changed. */
   readonly remove: (cluster: string, followed: Followed | null) => Promise<void>;
-  /** Into the cluster's history. */
+  /** Adds an event to the cluster's history. */
   readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
 }
 
@@ -65,7 +65,7 @@ export async function lookAround(ports: RoundPorts, signal: AbortSignal): Promis
   ]);
   for (const cluster of [...names].toSorted()) {
     const record = records.find(({ spec }) => spec.cluster === cluster);
-    // What is being taken away is not looked at before it is gone.
+    // Skip a cluster until its deletion has finished.
     if (record !== undefined && record.deletion !== null) continue;
     const known = record === undefined ? null : await knownOf(ports, record, { commit, signal });
     const turn = { ports, head, files, cluster, followed: record?.followed ?? null, signal };
@@ -140,7 +140,7 @@ async function take(turn: Turn, move: Move & { readonly kind: 'take' }): Promise
   try {
     accepted = await ports.accept({ ...offer, commit: { from, after: followed } });
   } catch (error) {
-    // Too large to be kept, say: the files of other clusters are read all the same.
+    // A refusal, such as for an oversized spec, must not block the files of other clusters.
     if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
     return refuse(turn, path, error.message);
   }
@@ -168,10 +168,12 @@ async function refuse(turn: Turn, path: string, because: string): Promise<Fate> 
   return fate(turn, path, { outcome: 'refused', message });
 }
 
-/** The history has room for a hundred of them; the condition has all of it. */
+/**
+ * Limits event length, since the state record holds 100 events. The condition has the full text.
+ */
 const NOTE_MAX = 1_000;
 
-/** `commit 1a2b3c4 by Jane, 2026-01-01T00:00:00.000Z: Move the primary`. */
+/** Example: `commit 1a2b3c4 by Jane, 2026-01-01T00:00:00.000Z: Move the primary`. */
 const describe = ({ id, author, at, subject }: Commit): string =>
   `commit ${id.slice(0, 7)} by ${author}, ${at}: ${subject}`;
 
@@ -184,7 +186,7 @@ const fate = (
   what: Pick<Fate, 'outcome'> & Partial<Fate>,
 ): Fate => ({ cluster, path, generation: null, message: null, trouble: null, ...what });
 
-/** A file of ours that cannot be read, and was nobody's before. */
+/** Rejects an invalid cluster file that cannot be attributed to any cluster. */
 function stray({ path, findings, document }: ReadFile): Fate {
   const unnamed = errorAt(`${path}: metadata.name`, 'the cluster has no name', 'give it one');
   const found = findings.length > 0 || clusterOf(document) !== null ? findings : [unnamed];
@@ -194,10 +196,10 @@ function stray({ path, findings, document }: ReadFile): Fate {
   return { cluster: null, path, generation: null, outcome, message, trouble };
 }
 
-/** A condition has room for so many; the rest comes to light when these are corrected. */
+/** Maximum number of files listed in a condition. The rest appear once these are fixed. */
 const TOLD_MAX = 10;
 
-/** Files that are about no cluster that there is: whoever looks at any of them may read it. */
+/** Summarizes rejected files that belong to no existing cluster, for display on all clusters. */
 export function homelessTrouble(
   fates: readonly Fate[],
   clusters: readonly string[],

@@ -1,4 +1,4 @@
-/** Connects the Git repository with the store: what is at the branch's head becomes the spec. */
+/** Stores the cluster files at the head of the Git branch as specs. */
 import { isDeepStrictEqual } from 'node:util';
 import { validate } from '../../adapters/files/documents';
 import { postVerdict, type Verdict } from '../../adapters/git/commit-status';
@@ -34,11 +34,14 @@ export interface SourceSurroundings {
   readonly allowed: Allowed;
 }
 
-/** null when no repository is to be followed. Not started: only the leader follows. */
+/**
+ * Creates a follower, or returns null if no repository is configured. The caller starts it when
+ * this operator becomes the leader.
+ */
 export function followGit(parsed: Parsed, surroundings: SourceSurroundings): GitFollower | null {
   if (parsed.kind === 'none') return null;
   if (parsed.kind === 'settings') return follower(parsed.settings, surroundings);
-  // The clusters go on, and whoever looks at them sees it.
+  // Invalid Git settings are not fatal. They are reported in the clusters' status.
   const problem = new OperatingError('refused', 'GitSettings', parsed.message);
   return new GitFollower({
     ...idle,
@@ -106,7 +109,7 @@ async function specRecords(store: Store): Promise<readonly SpecRecord[]> {
   );
 }
 
-/** The volumes are kept, always: what a commit has removed a commit can bring back. */
+/** Always keeps the volumes, so that reverting the commit brings the cluster back. */
 async function markDeleted(
   store: Store,
   cluster: string,
@@ -122,9 +125,9 @@ async function markDeleted(
   await store.update(record, { ...record.value, deletion: { removeVolumes: false } });
 }
 
-// ── what people see ──────────────────────────────────────────────────────────────────────────
+// ── cluster conditions ───────────────────────────────────────────────────────────────────────
 
-/** For the clusters that come from Git; for all of them while none does. */
+/** Reports a problem on the clusters defined in Git, or on all clusters if there are none. */
 function showTrouble({ operator }: SourceSurroundings, trouble: SourceTrouble): void {
   const all = operator.clusters();
   const followed = all.filter((cluster) => operator.specRecord(cluster)?.followed !== undefined);
@@ -145,7 +148,7 @@ function showRound({ operator }: SourceSurroundings, round: Round, adopted: Adop
   }
 }
 
-// ── what other programs are told ─────────────────────────────────────────────────────────────
+// ── commit status notifications ──────────────────────────────────────────────────────────────
 
 async function report(
   { repository, branch, statusUrl, statusHeaderFile }: GitSettings,
@@ -175,7 +178,7 @@ function summaryOf(fates: readonly Fate[]): Pick<Verdict, 'state' | 'description
   return { state: 'success', ...line(text) };
 }
 
-/** GitHub takes no more. */
+/** GitHub limits a commit status description to 140 characters. */
 const line = (text: string): { readonly description: string } => ({
   description: text.slice(0, 140),
 });

@@ -1,4 +1,4 @@
-/** Listens for pushes on every manager: whichever of them is told, the leader looks. */
+/** Receives push webhooks on every manager and forwards them to the leading operator. */
 import { askLeader, type LocalPorts } from '../../adapters/control/local-server';
 import { readSecret } from '../../adapters/git/repository';
 import { createWebhookServer } from '../../adapters/git/webhook';
@@ -6,7 +6,7 @@ import { messageOf } from '../../core/errors';
 import { type Parsed } from '../../core/git/settings';
 import { PUSHED } from '../cli-routes';
 
-/** Returns what closes it. */
+/** Starts the webhook server and returns a function that stops it. */
 export function serveWebhook(git: Parsed, ports: LocalPorts): () => void {
   const webhook = git.kind === 'settings' ? git.settings.webhook : null;
   if (webhook === null) return () => undefined;
