@@ -1,8 +1,8 @@
 /**
- * An instance's line to the leader among the operators. The last leader is asked first; when it
- * does not lead any more, or does not answer, all operators are asked at the same time, because a
- * failover must not wait for one silent address after the other. A leader that is only slow is not given
- * up for that: its answer counts whenever it comes.
+ * The instance manager's client for the leading operator. It tries the last known leader first. If
+ * that operator no longer leads or does not respond, all operators are tried in parallel, so that a
+ * failover does not wait for a series of timeouts. The original request stays open, and a slow
+ * leader's response is still accepted.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError, messageOf } from '../../core/errors';
@@ -25,7 +25,7 @@ import { SignedExchange, type Question, type SignedAnswer } from './signed-excha
 import { type Keys } from './signing';
 
 export interface ControlAnswer extends HeartbeatAnswer {
-  /** Names this very assignment to the leader; it tells when the assignment has become another. */
+  /** Identifies the assignment in watch requests, so that the leader can detect a change. */
   readonly digest: string;
 }
 
@@ -36,21 +36,21 @@ export interface WatchQuestion {
   readonly digest: string;
 }
 
-/** What the heartbeat needs; the tests' leader implements it too. */
+/** The interface used by the heartbeat loop. Tests implement it with a fake leader. */
 export interface ControlPort {
   /** Rejects when no leader has answered. */
   beat(report: Report): Promise<ControlAnswer>;
   /**
-   * Resolves when the assignment may have changed, with the new one or with null: then a report gets it. Rejects when
-   * the leader cannot be watched.
+   * Resolves when the assignment may have changed, either with the new assignment or with null, in
+   * which case the caller must send a report to obtain it. Rejects if the leader cannot be watched.
    */
   watch(question: WatchQuestion, signal: AbortSignal): Promise<ControlAnswer | null>;
   close(): void;
 }
 
-/** With a leader that does not answer. */
+/** Timeouts for an unresponsive leader. */
 export interface Patience {
-  /** After this long the other operators are asked, too. */
+  /** Delay before the request is also sent to the other operators. */
   readonly othersMs: number;
   readonly allMs: number;
 }
@@ -58,7 +58,7 @@ export interface Patience {
 export interface ControlClientOptions {
   readonly cluster: string;
   readonly key: Keys;
-  /** Host name of all operators, or a list of `host:port`. */
+  /** A host name that resolves to all operators, or a list of `host:port`. */
   readonly operators: string;
   readonly operatorPort: number;
   readonly patience?: Patience;
@@ -69,7 +69,7 @@ const WATCH_PATH = '/v1/watch';
 const PATIENCE: Patience = { othersMs: HEARTBEAT_TIMEOUT_MS, allMs: HEARTBEAT_LATE_MS };
 const OK = 200;
 const NOT_LEADER = 421;
-/** The leader answers a watch after WATCH_TIMEOUT_MS; its answer has this long to arrive. */
+/** Extra time for the response to arrive after the leader ends a watch at WATCH_TIMEOUT_MS. */
 const WATCH_MARGIN_MS = 3000;
 
 export class ControlClient implements ControlPort {
@@ -130,7 +130,9 @@ export class ControlClient implements ControlPort {
     return await this.#askAll(question, tried);
   }
 
-  /** While the leader may only be slow. */
+  /**
+   * Races the other operators against the pending request to the leader, which may just be slow.
+   */
   async #askOthers(
     question: Question,
     leader: Endpoint,
@@ -141,7 +143,7 @@ export class ControlClient implements ControlPort {
     const left = { ...question, timeoutMs: allMs - othersMs };
     const late = asked.then((answer) => {
       if (answer.status !== OK) throw refusal(leader, answer);
-      // Who has answered meanwhile leads since.
+      // An operator that responded in the meantime is the more recent leader.
       this.#leader ??= leader;
       return answer.body;
     });
@@ -152,11 +154,14 @@ export class ControlClient implements ControlPort {
     return await firstOf([late, others]);
   }
 
-  /** The first good answer wins; an operator that does not lead does nothing with the question. */
+  /**
+   * Returns the first successful response. Sending to all is safe because only the leader acts on a
+   * request.
+   */
   async #askAll(question: Question, tried: readonly Endpoint[]): Promise<string> {
     const all = await this.#directory.endpoints();
     const others = all.filter((endpoint) => !isAmong(tried, endpoint));
-    // Where the only one has just failed there may have been nothing but a stale connection.
+    // If every operator has already failed, retry them: the cause may be a stale connection.
     const asked = others.length === 0 ? all : others;
     if (asked.length === 0) {
       const message = `no operator is known under ${this.#options.operators}`;
@@ -165,7 +170,7 @@ export class ControlClient implements ControlPort {
     return await firstOf(asked.map((endpoint) => this.#askOne(endpoint, question)));
   }
 
-  /** `awaited`: who has been asked already and may still answer. */
+  /** Follows one redirect, except to `awaited`, which already has a pending request. */
   async #askOne(endpoint: Endpoint, question: Question, awaited?: Endpoint): Promise<string> {
     const answer = await this.#exchange.ask(endpoint, question);
     if (answer.status === OK) return this.#accept(endpoint, answer);
@@ -202,7 +207,7 @@ async function firstOf(answers: readonly Promise<string>[]): Promise<string> {
   }
 }
 
-/** null: there will be none. */
+/** Returns the response, 'late' on timeout, or null if the request failed. */
 async function soon(
   asked: Promise<SignedAnswer>,
   milliseconds: number,

@@ -1,19 +1,19 @@
 /**
- * What a server takes from people whom it does not know yet: nobody can use up its connections or its
- * memory, and no request takes for ever to arrive.
+ * Limits that keep unauthenticated clients from exhausting a server's connections or memory, or
+ * from sending a request indefinitely slowly.
  */
 import { type Server } from 'node:http';
 
 export interface ConnectionLimits {
   readonly all: number;
-  /** From one address. The same as `all` where a proxy stands before the server. */
+  /** Limit per client address. Set it equal to `all` if the server is behind a proxy. */
   readonly fromOne: number;
 }
 
 const HEADERS_MS = 10_000;
 const REQUEST_MS = 30_000;
 
-/** The same server. */
+/** Applies the limits to `server` and returns it. */
 export function limitConnections(server: Server, { all, fromOne }: ConnectionLimits): Server {
   const open = new Map<string, number>();
   server.maxConnections = all;

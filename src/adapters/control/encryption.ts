@@ -1,7 +1,7 @@
 /**
- * TLS between operators, servers and endpoints, with the key that both sides have anyway (RFC 8446, 2.2:
- * pre-shared keys) in place of certificates. A program of an earlier version speaks without it on the same
- * port; its messages are signed all the same.
+ * TLS between operators, servers and endpoints, using their existing keys as pre-shared keys (RFC
+ * 8446, section 2.2) instead of certificates. Older versions use plaintext on the same port; their
+ * messages are still signed.
  */
 import { createHmac } from 'node:crypto';
 import { type Server } from 'node:http';
@@ -10,18 +10,18 @@ import { type Socket } from 'node:net';
 import { createSecureContext, TLSSocket } from 'node:tls';
 import { allOf, type Keys } from './signing';
 
-/** The first one is TLS 1.3's; without one of the others Node does not use such keys. */
+/** The first is the TLS 1.3 suite. Node only uses pre-shared keys if a PSK cipher is listed too. */
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:PSK-AES128-GCM-SHA256';
 /** The first byte of a TLS handshake; no HTTP request begins with it. */
 const HANDSHAKE = 0x16;
 const FIRST_BYTE_MS = 10_000;
 const MARK_DIGITS = 16;
 
-/** Never the key that signs. */
+/** Derives a separate key, so that the signing key is never used for TLS. */
 const sessionKey = (key: Buffer): Buffer =>
   createHmac('sha256', key).update('pgswarm/tls').digest();
 
-/** Tells which of several keys somebody has, without giving it away. */
+/** A fingerprint that identifies a key without revealing it. */
 const markOf = (key: Buffer): string =>
   createHmac('sha256', key).update('pgswarm/mark').digest('hex').slice(0, MARK_DIGITS);
 
@@ -33,7 +33,10 @@ function keyNamed(identity: string, keysOf: (name: string) => Keys | null): Buff
   return (mark === undefined ? keys[0] : keys.find((key) => markOf(key) === mark)) ?? null;
 }
 
-/** The same server, which takes encrypted connections, too. `keysOf`: null when nobody has that name. */
+/**
+ * Makes `server` accept TLS as well as plaintext, and returns it. `keysOf` returns null for an
+ * unknown name.
+ */
 export function alsoEncrypted(server: Server, keysOf: (name: string) => Keys | null): Server {
   const secureContext = createSecureContext({ ciphers: CIPHERS, minVersion: 'TLSv1.3' });
   const pskCallback = (_: unknown, identity: string): Buffer | null => {
@@ -64,17 +67,17 @@ export function alsoEncrypted(server: Server, keysOf: (name: string) => Keys | n
   return server;
 }
 
-/** Of one who has this name and this key. */
+/** Agent options for a client that authenticates as `name` with `key`. */
 export const encryptedAgent = (name: string, key: Buffer): AgentOptions => ({
   ciphers: CIPHERS,
   minVersion: 'TLSv1.3',
   pskCallback: () => ({ psk: sessionKey(key), identity: identityOf(name, key) }),
-  // Who has the key is the right one.
+  // The pre-shared key authenticates the server.
   checkServerIdentity: () => undefined,
   keepAlive: true,
 });
 
-/** The other side does not speak TLS, or does not know the key yet. */
+/** Whether the error means that the server does not support TLS or does not have the key yet. */
 export function isWithoutEncryption(error: unknown): boolean {
   const { code = '' } = error as { readonly code?: unknown };
   return typeof code === 'string' && /^(EPROTO$|ERR_SSL_)/.test(code);

@@ -1,4 +1,4 @@
-/** The little that all our servers share: bodies with a bound, answers in JSON, none that ends us. */
+/** Helpers shared by all HTTP servers: body size limits, JSON responses and error handling. */
 import { type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { type Readable } from 'node:stream';
 import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
@@ -13,7 +13,7 @@ export interface Answer {
   readonly body: string;
 }
 
-/** An answer with a file: JSON that describes it, and then its bytes. */
+/** A file response: JSON metadata in `body`, and the file's bytes in `content`. */
 export interface FileAnswer extends Answer {
   readonly content: { readonly bytes: number; readonly stream: Readable };
 }
@@ -33,7 +33,7 @@ const STATUS_OF: Readonly<Record<ErrorKind, number>> = {
   fatal: 500,
 };
 
-/** What went wrong, for the one who asked; an error of our own is for the log only. */
+/** Converts an error to a response. Details of internal errors are withheld from the client. */
 export function answerOfError(error: unknown, who = 'operator'): Answer {
   if (error instanceof OperatingError) {
     return refusalOf(STATUS_OF[error.kind], error.code, error.message);
@@ -42,8 +42,9 @@ export function answerOfError(error: unknown, who = 'operator'): Answer {
 }
 
 /**
- * What a server does with each request: whatever `answer` throws, at once or later, is logged, and
- * answered as `told` says. Uncaught it would end the program: an instance manager, and its PostgreSQL.
+ * Wraps a request handler. If `answer` throws or rejects, the error is logged and `told` supplies
+ * the response. An uncaught error would terminate the process, which for an instance manager also
+ * stops PostgreSQL.
  */
 export function answering(
   log: Log,
@@ -57,16 +58,18 @@ export function answering(
       const path = request.url ?? '';
       if (!response.destroyed) noteFailure(log, path, error);
       else log.debug('a request was given up', { path, message: messageOf(error) });
-      // In the middle of an answer: whoever reads it sees that it is not whole.
+      // If the response has started, drop the connection so that the client sees it is truncated.
       if (response.headersSent) response.destroy();
-      // The rest of the body is not waited for.
+      // Close the connection rather than wait for the rest of the request body.
       else send(response, told(error), { connection: 'close' });
     }
   };
   return (request, response) => void outlive(request, response);
 }
 
-/** A mistake of our own is for the log: its answer only says that there is one. */
+/**
+ * Logs a failed request. Internal errors are logged in full because the response omits the details.
+ */
 export function noteFailure(log: Log, path: string, error: unknown): void {
   if (error instanceof OperatingError && error.kind !== 'fatal') {
     log.debug('a request was refused', { path, message: error.message });
@@ -75,7 +78,7 @@ export function noteFailure(log: Log, path: string, error: unknown): void {
   }
 }
 
-/** Not every path that can be sent is one: `//`, say. */
+/** Parses the request URL. Clients can send invalid paths such as `//`, which are refused. */
 export function urlOf({ url = '/' }: IncomingMessage): URL {
   const [base, text] = ['http://localhost', 'The path of the request cannot be read.'];
   if (URL.canParse(url, base)) return new URL(url, base);
@@ -113,7 +116,7 @@ export function send(
   { status, body }: Answer,
   headers: Readonly<Record<string, string>> = {},
 ): void {
-  // Nobody is there any more: a watch that was given up.
+  // The client has disconnected, for example after cancelling a watch.
   if (response.destroyed) return;
   response.writeHead(status, {
     'content-type': 'application/json',

@@ -1,6 +1,6 @@
 /**
- * The operator's API for the CLI, on a unix socket in its container: whoever may `docker exec`
- * there may ask. An operator that does not lead passes the question on to the one that does.
+ * The operator's API for the CLI, served on a Unix socket in its container. Any user who can run
+ * `docker exec` there has access. Operators that do not lead forward requests to the leader.
  */
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -32,12 +32,12 @@ export interface LocalPorts {
   readonly routes: readonly Route[];
   /** null while this operator leads. */
   readonly notLeader: () => NotLeader | null;
-  /** The operators' own key; null while there is no root key. */
+  /** The key shared by the operators, or null while there is no root key. */
   readonly operatorKey: () => Keys | null;
   readonly log: Log;
 }
 
-/** Listening on the socket, whose folder is made. */
+/** Creates the socket's directory and resolves once the server is listening. */
 export function openLocalServer(
   ports: LocalPorts,
   socket: string = OPERATOR_SOCKET,
@@ -50,7 +50,7 @@ export function openLocalServer(
     }),
   );
   mkdirSync(dirname(socket), { recursive: true });
-  // A socket that an earlier operator has left behind.
+  // Remove any stale socket left by a previous operator process.
   rmSync(socket, { force: true });
   return new Promise((resolve, reject) => {
     server.once('error', reject);
@@ -61,7 +61,7 @@ export function openLocalServer(
   });
 }
 
-/** The answer of the leader, whether that is this operator or another one. Never rejects. */
+/** Handles a request locally if this operator leads, and forwards it otherwise. Never rejects. */
 export const askLeader =
   (ports: LocalPorts) =>
   async (question: Question): Promise<Answer> => {

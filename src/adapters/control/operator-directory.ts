@@ -1,4 +1,4 @@
-/** Where the operators are. Every one of them is asked for; which of them leads is theirs to say. */
+/** Resolves the addresses of all operators. The operators themselves report which one leads. */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { askNameServer, type Resolve } from './name-server';
@@ -8,10 +8,10 @@ export interface Endpoint {
   readonly port: number;
 }
 
-/** Names are looked up again after this long: operators come and go with their nodes. */
+/** Cache lifetime for addresses. The set of operators changes as nodes join and leave. */
 const FRESH_MS = 3000;
 const RESOLVE_TIMEOUT_MS = 1000;
-/** After this long without an answer a lookup is given up, and the next one may work. */
+/** A hanging lookup is abandoned after this time, so that it does not block the next one. */
 const LOOKUP_TIMEOUT_MS = 2500;
 
 export class OperatorDirectory {
@@ -27,7 +27,10 @@ export class OperatorDirectory {
     this.#resolve = resolve;
   }
 
-  /** The last known addresses, at once where there are any; a lookup never delays a heartbeat. */
+  /**
+   * Returns the cached addresses and refreshes them in the background, so that DNS does not delay a
+   * heartbeat. Waits for the lookup only if the cache is empty.
+   */
   async endpoints(): Promise<readonly Endpoint[]> {
     if (performance.now() - this.#lookedUpAtMs > FRESH_MS) {
       this.#lookup ??= this.#refresh().finally(() => {
@@ -41,7 +44,7 @@ export class OperatorDirectory {
   async #refresh(): Promise<void> {
     const found = await Promise.all(this.#names.map((name) => this.#endpointsOf(name)));
     this.#lookedUpAtMs = performance.now();
-    // A name server that fails takes nothing away from what is known.
+    // Keep the cached addresses if DNS fails.
     if (found.flat().length > 0) this.#known = found.flat();
   }
 
@@ -52,7 +55,7 @@ export class OperatorDirectory {
   }
 }
 
-/** The system's resolver, which occupies a thread while it waits, is for /etc/hosts only. */
+/** Tries DNS first. The system resolver blocks a thread and is only a fallback for /etc/hosts. */
 async function resolveName(host: string): Promise<readonly string[]> {
   return askNameServer(host, RESOLVE_TIMEOUT_MS).catch(async () => {
     // The name does not resolve while no operator runs. The client reports an empty list.
@@ -61,7 +64,7 @@ async function resolveName(host: string): Promise<readonly string[]> {
   });
 }
 
-/** What the work yields, or nothing when it takes too long. */
+/** Returns the result of `work`, or an empty list on timeout. */
 async function within(
   timeoutMs: number,
   work: Promise<readonly string[]>,

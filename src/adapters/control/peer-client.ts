@@ -1,8 +1,8 @@
 /**
- * An instance's line to its peers. A primary asks them for promises when no leader answers: that is
- * when nodes are gone and name servers hang. So where a peer was last is remembered, and asked at
- * once; at the same time its name is looked up, since another container may be that peer by now. The
- * first answer that the peer itself has signed counts, whichever way it came.
+ * The instance manager's client for its peers. A primary requests promises when no leading operator
+ * responds, which is also when nodes tend to be down and DNS hangs. The client therefore contacts a
+ * peer's cached address immediately. It resolves the name in parallel, because the container may
+ * have been replaced, and uses the peer's first signed response from either address.
  */
 import { type Readable } from 'node:stream';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -22,16 +22,18 @@ import {
 import { SignedExchange, type SignedAnswer } from './signed-exchange';
 import { type Keys } from './signing';
 
-/** Why a peer has not promised: its own words, or what kept its answer from coming. */
+/**
+ * Why a peer gave no promise: the reason it returned, or the error that the request failed with.
+ */
 export interface Refusal {
   readonly peer: string;
   readonly because: string;
 }
 
 export interface PeerRound {
-  /** By as many as were needed. */
+  /** Whether enough peers promised. */
   readonly isPromised: boolean;
-  /** Those that were known when the round was decided. */
+  /** The refusals received by the time the round was decided. */
   readonly refusals: readonly Refusal[];
 }
 
@@ -43,23 +45,25 @@ export interface PeerClientOptions {
   readonly resolve?: Resolve;
 }
 
-/** A peer has this long for its answer, with the look-up of its name: it may be slow, and not gone. */
+/**
+ * Timeout for a peer's response, including DNS. It must allow for a peer that is slow but alive.
+ */
 export const PEER_TIMEOUT_MS = 1900;
-/** In good times the names are looked up again after this long. */
+/** Interval at which `prepare` refreshes a peer's address. */
 const PREPARED_FOR_MS = 10_000;
 /** Avoids a DNS query for each file of a backup. */
 const RESOLVED_FOR_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;
-/** For a segment of 16 MB over a slow line. */
+/** Allows for a 16 MB segment over a slow link. */
 const FILE_TIMEOUT_MS = 60_000;
-/** For a packed backup of a terabyte over such a line. */
+/** Allows for a 1 TB compressed backup over a slow link. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
 /** Peers before version 0.3.0 list all files of a backup in one response, at 120 bytes each. */
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
 export interface ArchivedFile {
-  /** The name under which the peer keeps it: it tells hash and compression. */
+  /** The file name on the peer, which encodes the hash and the compression method. */
   readonly stored: string;
   readonly stream: Readable;
 }
@@ -73,7 +77,7 @@ export class PeerClient {
   readonly #exchange: SignedExchange;
   readonly #port: number;
   readonly #resolve: Resolve;
-  /** By peer: the address that has answered last, or what a later look-up has found. */
+  /** For each peer, the address that last responded or the result of a more recent lookup. */
   readonly #known = new Map<string, readonly string[]>();
   readonly #preparedAtMs = new Map<string, number>();
   readonly #resolved = new Map<string, { addresses: readonly string[]; untilMs: number }>();
@@ -85,8 +89,9 @@ export class PeerClient {
   }
 
   /**
-   * Never rejects; is done as soon as all have promised but `maySkip` of them, or one more than that certainly
-   * does not. The others are asked all the same.
+   * Requests a promise from every peer. Resolves as soon as all but `maySkip` have promised, or
+   * more than `maySkip` have refused or failed. Outstanding requests are not cancelled. Never
+   * rejects.
    */
   async askPeers(
     request: Omit<PromiseRequest, 'to'>,
@@ -111,7 +116,7 @@ export class PeerClient {
     });
   }
 
-  /** Learns where the peers are while names are still answered; cheap enough for any heartbeat. */
+  /** Caches the peers' addresses while DNS works. Cheap enough to call on every heartbeat. */
   prepare(peers: readonly string[]): void {
     const nowMs = performance.now();
     for (const peer of peers) {
@@ -119,7 +124,7 @@ export class PeerClient {
       this.#preparedAtMs.set(peer, nowMs);
       this.#lookUp(peer).then(
         (addresses) => this.#known.set(peer, addresses),
-        // What is known stays; whoever asks for a promise is told why a name was not found.
+        // Keep the cached address. A later promise request reports the lookup failure.
         () => undefined,
       );
     }
@@ -144,8 +149,8 @@ export class PeerClient {
   }
 
   /**
-   * Opens a file of a peer's archive. What the stream yields is worth nothing before it has ended
-   * without an error and has the hash in the name under which it was stored.
+   * Opens a file in a peer's archive. Do not trust the content until the stream has ended without
+   * an error and its hash matches the one in the stored name.
    */
   async openArchived(
     peer: string,
@@ -184,7 +189,7 @@ export class PeerClient {
     throw new OperatingError('transient', 'NotAnswered', `${peer} answered: ${answer.body}`);
   }
 
-  /** A file of a peer's backup, unchecked. */
+  /** Opens a file of a peer's backup. The content is not verified. */
   async openBackupFile(
     peer: string,
     { id, path }: { readonly id: string; readonly path: string },
@@ -248,7 +253,7 @@ export class PeerClient {
       return { promised: false, because: [...new Set(reasons(error))].join('; ') };
     } finally {
       clearTimeout(timer);
-      // What was asked at another address is of no use any more.
+      // Cancel the requests still pending at other addresses.
       ended.abort();
     }
   }
@@ -269,7 +274,7 @@ export class PeerClient {
     const question = { path: PROMISE_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
     const exchanged = this.#exchange.ask(endpoint, question).catch((error: unknown) => {
       if (signal.aborted) throw error;
-      // The connection may have been one that was kept and is gone; the next one is new.
+      // A keep-alive connection may have gone stale. Retry once on a new connection.
       return this.#exchange.ask(endpoint, question);
     });
     const answer = await unlessAborted(signal, exchanged);
@@ -299,7 +304,7 @@ const storedName = (body: string): string =>
 
 const resolvePeer: Resolve = (peer) => askNameServer(peer, PEER_TIMEOUT_MS);
 
-/** What the work yields, or the reason of the signal where that strikes first. */
+/** Returns the result of `work`, or rejects with the signal's reason if it aborts first. */
 function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
@@ -307,6 +312,8 @@ function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   });
 }
 
-/** Of every attempt; those after a look-up are one level deeper. */
+/**
+ * Collects the errors of all attempts. Attempts that follow a lookup are nested one level deeper.
+ */
 const reasons = (error: unknown): readonly string[] =>
   error instanceof AggregateError ? error.errors.flatMap(reasons) : [messageOf(error)];

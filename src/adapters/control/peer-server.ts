@@ -1,12 +1,12 @@
 /**
- * What an instance answers to its peers: a promise, when no leader answers the primary; files of its
- * WAL archive, and of its backups.
+ * The instance manager's API for its peers. It grants promises to a primary that cannot reach the
+ * leading operator, and serves WAL archive and backup files.
  *
- * A question that was recorded and is played again is answered again: the signature says who has
- * written it, not when. It can do no more than delay a failover, by one lease at most: whoever
- * answers a roll call promises nothing, and nobody promises to a primary of an earlier term. It
- * cannot lengthen the life of a primary either: an answer is signed for the nonce of one question,
- * and counts from when that was asked.
+ * Replayed requests are accepted, because the signature proves the sender but not the time. A
+ * replay can delay a failover by at most one lease: a server that answers a roll call gives no
+ * promises, and no server promises to a primary of an earlier term. A replay cannot extend a
+ * primary's lease either, because each response is signed over one request's nonce and is timed
+ * from when that request was sent.
  */
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
@@ -26,7 +26,9 @@ export const BACKUPS_PATH = '/v1/backups';
 export const BACKUP_FILES_PATH = '/v1/backups/files';
 export const BACKUP_FILE_PATH = '/v1/backups/file';
 export const SUPERUSER_PATH = '/v1/superuser';
-/** Answer of a server to which the question is not addressed: its address was another's before. */
+/**
+ * Status for a request addressed to a different server, which happens when an address is reused.
+ */
 export const MISDIRECTED = 421;
 export const ROUTE_PATH = '/v1/route';
 
@@ -36,31 +38,31 @@ export interface PeerPorts {
   /** The cluster's control key. */
   readonly key: Keys;
   /**
-   * Decides and remembers in one turn of the event loop: between the two nothing may happen that
-   * the promise forbids.
+   * Must decide and record the promise in a single event loop turn, so that nothing the promise
+   * forbids can happen in between.
    */
   readonly onPromise: (request: PromiseRequest) => PromiseAnswer;
   readonly archive: ArchivePort;
   readonly backups: BackupsPort;
-  /** Lets a person log in as superuser for a while; absent: nobody can. */
+  /** Grants a user a temporary superuser login. If absent, no login is granted. */
   readonly onSuperuser?: (wanted: { readonly id: string; readonly by: string }) => Promise<void>;
-  /** Absent: no endpoint is answered. */
+  /** If absent, requests from endpoints are refused. */
   readonly endpoints?: EndpointsPort;
   readonly log: Log;
 }
 
-/** Endpoints have a key of their own, and learn nothing but where to send their clients. */
+/** Endpoints use a separate key that only gives access to routing information. */
 export interface EndpointsPort {
   readonly key: Keys;
   answer(question: EndpointQuestion, signal: AbortSignal): Promise<EndpointAnswer>;
 }
 
 export interface EndpointQuestion {
-  /** Used by no other endpoint. */
+  /** Unique id of the endpoint. */
   readonly endpoint: string;
-  /** `digest` of the last answer: it is answered when there is another one, or after a while. */
+  /** The `digest` of the last response. The server responds when it changes, or after a timeout. */
   readonly known: string | null;
-  /** It has no transaction open here, and begins none. */
+  /** Whether the endpoint has no open transaction on this server and will not start one. */
   readonly isHeld: boolean;
 }
 
@@ -69,12 +71,12 @@ export interface EndpointAnswer {
   readonly report: RouteReport;
 }
 
-/** As whom an endpoint signs. */
+/** The identity under which an endpoint signs its requests. */
 export const endpointOf = (cluster: string): string => `${cluster}/endpoint`;
 
-/** The own backups, for peers that copy them. An unknown one is refused by throwing. */
+/** Serves local backups to peers that copy them. Methods throw for an unknown backup. */
 export interface BackupsPort {
-  /** Ids, oldest first; empty when they are of another database. */
+  /** Backup ids, oldest first. Empty if the backups have a different system identifier. */
   ids(systemIdentifier: string): readonly string[];
   files(id: string, scope: ListScope): Promise<StoredList>;
   openFile(
@@ -83,22 +85,24 @@ export interface BackupsPort {
   ): Promise<{ readonly bytes: number; readonly stream: Readable } | null>;
 }
 
-/** The own archive, for peers that repair theirs or restore from it. */
+/** Serves the local archive to peers for archive repair and restores. */
 export interface ArchivePort {
-  /** null while there is none: no data directory yet, or a volume that cannot be used. */
+  /**
+   * Returns null if there is no archive: no data directory exists yet, or the volume is unusable.
+   */
   holdings(): ArchiveHoldings | null;
-  /** null when it is not there. `systemIdentifier`: of the database that it belongs to. */
+  /** Returns null if the archive has no such file for the given system identifier. */
   open(file: string, systemIdentifier: string): Promise<ArchivedFile | null>;
 }
 
 export interface ArchivedFile {
-  /** The name under which it is kept; it tells hash and compression. */
+  /** The stored file name, which encodes the hash and the compression method. */
   readonly stored: string;
   readonly bytes: number;
   readonly stream: Readable;
 }
 
-/** Not listening yet; PEER_PORT is its place, on all addresses. */
+/** Creates the server. The caller should listen on PEER_PORT on all addresses. */
 export function createPeerServer(ports: PeerPorts): Server {
   return createSignedServer({
     keyOf: (who) => Promise.resolve(keyOf(ports, who)),

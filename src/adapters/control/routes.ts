@@ -1,22 +1,22 @@
-/** Questions of the CLI to the leader: a table of paths, with the same answer on every way in. */
+/** Routes CLI requests on the leading operator. Local and forwarded requests use the same table. */
 import { OperatingError } from '../../core/errors';
 import { answerOf, answerOfError, refusalOf, type Answer } from './json-http';
 
 export interface Question {
   readonly method: string;
   readonly path: string;
-  /** Parsed; null without one. */
+  /** The parsed body, or null if the request has none. */
   readonly body: unknown;
 }
 
 export interface Route {
   readonly method: 'GET' | 'POST';
-  /** `/v1/clusters/:cluster`: a part with a colon matches anything but a slash. */
+  /** A pattern such as `/v1/clusters/:cluster`, where `:name` matches any one path segment. */
   readonly path: string;
   readonly answer: (params: Readonly<Record<string, string>>, body: unknown) => unknown;
 }
 
-/** Never rejects: an error is an answer, too. `failed` gets it for the log. */
+/** Never rejects. Errors are passed to `failed` for logging and converted to responses. */
 export async function answerQuestion(
   routes: readonly Route[],
   question: Question,

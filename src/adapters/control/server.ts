@@ -1,6 +1,7 @@
 /**
- * The operator's API on the control network, for instances and for the other operators. Everything
- * is signed with the key of the cluster that it is about; whoever cannot sign learns nothing.
+ * The operator's API on the control network, used by instance managers and other operators. Each
+ * message is signed with the key of the cluster it concerns. Unauthenticated clients get no
+ * information.
  */
 import { type Server } from 'node:http';
 import { OperatingError } from '../../core/errors';
@@ -17,9 +18,9 @@ import { answerQuestion, type Route } from './routes';
 import { type Keys } from './signing';
 import { createSignedServer, type GenuineRequest } from './signed-server';
 
-/** Stands for no cluster: one operator passes a question of the CLI on to another. */
+/** Replaces the cluster name when one operator forwards a CLI request to another. */
 export const OPERATORS = '*';
-/** Before the path of a question that is passed on. */
+/** Path prefix of forwarded requests. */
 export const PASSED_ON = '/v1/cli';
 
 export const HEARTBEAT_PATH = '/v1/heartbeat';
@@ -30,33 +31,33 @@ const NOT_LEADER = 421;
 export interface WatchRequest {
   readonly server: string;
   readonly digest: string;
-  /** Of the instance manager that asks; absent: it does not say it. */
+  /** Boot id of the requesting instance manager, if it sent one. */
   readonly bootId?: string;
 }
 
 export interface ControlPorts {
-  /** Control key of a cluster, the operators' own for `*`; null when there is none. */
+  /** Returns a cluster's control key, the operators' key for `*`, or null if there is no key. */
   readonly keyOf: (cluster: string) => Promise<Keys | null>;
-  /** The same at once; null also when it would have to be looked up. */
+  /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
   readonly knownKeyOf: (cluster: string) => Keys | null;
   readonly onReport: (report: Report) => HeartbeatAnswer | NotLeader;
   /** null while this operator leads. */
   readonly notLeader: () => NotLeader | null;
   /**
-   * Resolves when the server's assignment has another digest: SHA-256 over its JSON, in hex. With the new one,
-   * unless it has to be asked for.
+   * Resolves when the digest of the server's assignment (hex SHA-256 of its JSON) changes. The
+   * result is the new assignment, or null if the instance manager must request it.
    */
   readonly waitForChange: (
     cluster: string,
     request: WatchRequest,
     signal: AbortSignal,
   ) => Promise<HeartbeatAnswer | null>;
-  /** For questions that another operator passes on. */
+  /** Routes for CLI requests forwarded by other operators. */
   readonly routes: readonly Route[];
   readonly log: Log;
 }
 
-/** Not listening yet. */
+/** Creates the server. The caller must call `listen`. */
 export function createControlServer(ports: ControlPorts): Server {
   return createSignedServer({
     keyOf: ports.keyOf,
@@ -99,7 +100,7 @@ async function answerWatch(
   return answerOf(answer ?? {});
 }
 
-/** A key speaks for its own cluster and for no other one. */
+/** A cluster's key authorizes requests about that cluster only. */
 function requireOwn(cluster: string, question: { readonly cluster: string } | null): void {
   if (question?.cluster === cluster) return;
   const text = `A message about another cluster was signed with the key of ${cluster}.`;

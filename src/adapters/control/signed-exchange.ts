@@ -1,4 +1,4 @@
-/** One signed question to one operator over HTTP, and its answer if the signature is right. */
+/** Sends signed HTTP requests and verifies the signatures of the responses. */
 import { randomBytes } from 'node:crypto';
 import { Agent, request, type IncomingMessage } from 'node:http';
 import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https';
@@ -35,12 +35,12 @@ export interface Question {
 
 const NONCE_BYTES = 16;
 const NOT_GENUINE = 'SignatureInvalid';
-/** After so long the other side is asked again whether it can encrypt: it may not have known the key yet. */
+/** Retry TLS this long after falling back to plaintext. The server may have the key by then. */
 const WITHOUT_MS = 10_000;
-/** Who has just been able to encrypt still is. */
+/** Do not fall back to plaintext for this long after an encrypted response. */
 const ANOTHER_MS = 10_000;
 
-/** With which key, and whether encrypted. */
+/** A combination of key and transport (TLS or plaintext) to try. */
 interface Way {
   readonly key: Buffer;
   readonly isEncrypted: boolean;
@@ -48,7 +48,7 @@ interface Way {
 
 interface Spoken {
   readonly way: Way;
-  /** Monotonic: of the last answer, or of the first one without encryption. */
+  /** Monotonic time of the last encrypted response, or of the last fallback to plaintext. */
   readonly atMs: number;
 }
 
@@ -74,14 +74,17 @@ type Reading<T> = (response: IncomingMessage, nonce: string, key: Buffer) => Pro
 
 export class SignedExchange {
   readonly #cluster: string;
-  /** Those that are tried first come first. */
+  /** In order of preference. */
   readonly #ways: readonly Way[];
   readonly #plain = new Agent({ keepAlive: true });
   readonly #encrypted: ReadonlyMap<Buffer, EncryptedAgent>;
-  /** By address: how the last answer came from there. */
+  /** For each address, the key and transport of the last response. */
   readonly #spoken = new Map<string, Spoken>();
 
-  /** `keys`: the newest first; the other side may not have it yet, or have no other one any more. */
+  /**
+   * `keys` is ordered newest first. During rotation, a server may have only the old or only the new
+   * key.
+   */
   constructor(cluster: string, keys: Keys) {
     this.#cluster = cluster;
     const all = allOf(keys);
@@ -91,7 +94,7 @@ export class SignedExchange {
     );
   }
 
-  /** Rejects on silence, on a broken connection, and on an answer that nobody with the key gave. */
+  /** Rejects on a timeout, a connection error or an invalid response signature. */
   async ask(endpoint: Endpoint, question: Question): Promise<SignedAnswer> {
     const read: Reading<SignedAnswer> = async (response, nonce, key) => {
       const body = await readBody(response, question.answerBytesMax);
@@ -103,14 +106,15 @@ export class SignedExchange {
   }
 
   /**
-   * As `ask`, for a file: the answer is signed, its content is not. It is not whole unless it is
-   * read to its end without an error and has the hash that the answer names. Without content: refused.
+   * Like `ask`, but for a file. Only the metadata is signed. The content is valid only if it is
+   * read to the end without an error and matches the hash in the metadata. `content` is null if the
+   * request was refused.
    */
   async askForFile(
     endpoint: Endpoint,
     question: Question,
   ): Promise<SignedAnswer & { readonly content: Readable | null }> {
-    // It holds for the content, too.
+    // The timeout also covers reading the content.
     const { signal, timer } = startLimit(question.timeoutMs, signalsOf(question));
     return await this.#exchange(endpoint, question, signal, async (response, nonce, key) => {
       const words = response.headers[ANSWER_HEADER];
@@ -163,8 +167,9 @@ export class SignedExchange {
   }
 
   /**
-   * Encrypted, unless the other side is of a version that cannot. It may have been upgraded since; and another
-   * one may have got its address, but not within moments.
+   * Orders the keys and transports to try. TLS is preferred, with plaintext as a fallback for older
+   * versions. The last transport is reused only briefly, because the server may be upgraded or its
+   * address reassigned.
    */
   #waysTo(name: string): readonly Way[] {
     const spoken = this.#spoken.get(name);
@@ -210,13 +215,16 @@ export class SignedExchange {
   }
 }
 
-/** The other side does not know this way: nothing was done there yet. */
+/**
+ * Whether the server rejected the key or transport. If so, it did not process the request, and a
+ * retry is safe.
+ */
 const isOfAnotherWay = (error: unknown, { isEncrypted }: Way): boolean =>
   isEncrypted
     ? isWithoutEncryption(error)
     : error instanceof OperatingError && error.code === NOT_GENUINE;
 
-/** Throws on an answer that nobody with the key gave. */
+/** Throws if the response signature is invalid. */
 function genuine(response: IncomingMessage, { endpoint, nonce, body, key }: Heard): SignedAnswer {
   const status = response.statusCode ?? 0;
   const signature = response.headers[SIGNATURE_HEADER];

@@ -1,6 +1,6 @@
 /**
- * A server of signed questions over HTTP: the operators' on the control network, and the one that
- * every instance has for its peers. Whoever cannot sign learns nothing, not even what is asked here.
+ * HTTP server for signed requests, used for the operator's control API and the instance manager's
+ * peer API. Unauthenticated clients get no information, not even which paths exist.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type Log } from '../log';
@@ -29,40 +29,40 @@ import {
   signRequest,
 } from './signing';
 
-/** A request whose signature was right. */
+/** A request with a verified signature. */
 export interface GenuineRequest {
-  /** Whose key it was signed with. */
+  /** The identity whose key signed the request. */
   readonly cluster: string;
   readonly path: string;
   readonly body: string;
-  /** Aborted when the one who asked is gone. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }
 
 export interface SignedServerPorts {
   /** null when there is no key for the cluster. */
   readonly keyOf: (cluster: string) => Promise<Keys | null>;
-  /** The same at once; null also when it would have to be looked up. */
+  /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
   readonly knownKeyOf: (cluster: string) => Keys | null;
-  /** An OperatingError that is thrown is answered in its words, any other one is logged. */
+  /** The message of a thrown OperatingError is sent to the client. Other errors are only logged. */
   readonly answer: (request: GenuineRequest) => Answer | FileAnswer | Promise<Answer | FileAnswer>;
-  /** `operator`, `instance manager`: who answers. */
+  /** Component name for error messages: `operator` or `instance manager`. */
   readonly who: string;
   readonly log: Log;
 }
 
 const UNAUTHORIZED = 401;
-/** Longer than the pause between two questions, so that one connection serves them all. */
+/** Longer than the interval between requests, so that a client can reuse one connection. */
 const KEEP_ALIVE_MS = 60_000;
-/** Hundreds of clusters, each of whose servers has two or three. */
+/** Sized for hundreds of clusters with two or three connections per server. */
 const LIMITS: ConnectionLimits = { all: 10_000, fromOne: 128 };
 
-/** Not listening yet. */
+/** Creates the server. The caller must call `listen`. */
 export function createSignedServer(ports: SignedServerPorts): Server {
   const answer = answering(
     ports.log,
     (request, response) => serve(ports, request, response),
-    // Before the signature was checked, so unsigned and without details.
+    // The request is not authenticated yet, so the response is unsigned and has no details.
     () => UNREADABLE,
   );
   const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, answer);
@@ -82,7 +82,7 @@ async function serve(
   const signature = headerOf(request, SIGNATURE_HEADER);
   const keys = allOf(signature === '' ? null : await ports.keyOf(cluster));
   if (keys.length === 0) {
-    // Its body is not read.
+    // Close the connection because the request body is left unread.
     send(response, NOT_GENUINE, { connection: 'close' });
     return;
   }
@@ -111,11 +111,11 @@ async function sendFile(
     [ANSWER_HEADER]: body,
     ...headers,
   });
-  // Whoever asked may be gone already: then the stream ends here, and lets go of its file.
+  // If the client has disconnected, `pipeline` destroys the stream, which closes the file.
   await pipeline(content.stream, response);
 }
 
-/** The same for a cluster that does not exist and for a wrong key. */
+/** An unknown cluster and a wrong key get the same response. */
 const NOT_GENUINE = refusalOf(
   UNAUTHORIZED,
   'NotSigned',

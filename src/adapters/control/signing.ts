@@ -1,17 +1,19 @@
 /**
- * Every message between an instance and an operator is signed with the cluster's control key, and
- * every answer with the same key over the question's nonce: neither can be forged, and an old
- * answer cannot be played again. (Overlay encryption is not available on every kernel.)
+ * Requests between instance managers and operators are signed with the cluster's control key.
+ * Responses are signed with the same key over the request's nonce. Neither can be forged, and a
+ * response cannot be replayed. (Overlay network encryption is not available on every kernel.)
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
 export const CLUSTER_HEADER = 'x-pgswarm-cluster';
 export const NONCE_HEADER = 'x-pgswarm-nonce';
 export const SIGNATURE_HEADER = 'x-pgswarm-signature';
-/** The signed words of an answer whose body is a file. They name its hash, which is its seal. */
+/**
+ * Carries the signed metadata of a file response. A hash in the metadata authenticates the file.
+ */
 export const ANSWER_HEADER = 'x-pgswarm-answer';
 
-/** Several while keys are being changed: each of them is as good as the others. */
+/** During key rotation there are several keys, all equally valid. */
 export type Keys = Buffer | readonly Buffer[];
 
 export const allOf = (keys: Keys | null): readonly Buffer[] => {
