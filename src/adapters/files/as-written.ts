@@ -1,7 +1,7 @@
 /**
- * Texts that look like numbers. YAML reads `1.10` as 1.1 and `00123` as 123; a field that is a text gets
- * what the file says. Among the parameters PostgreSQL's own numbers stay numbers: it would take `0100`
- * for octal.
+ * Preserves strings that look like numbers. YAML parses `1.10` as 1.1 and `00123` as 123, so string
+ * fields are restored from the source text. Numeric PostgreSQL parameters remain numbers, because
+ * PostgreSQL would interpret `0100` as octal.
  */
 import { FAILSAFE_SCHEMA, loadAll, mergeTag, Schema, type LoadOptions } from 'js-yaml';
 import { isNumberParameter, isTextParameter } from '../../core/spec/parameter-forms';
@@ -9,16 +9,18 @@ import { clusterSchema, parameterForms, type FieldSchema } from './definitions';
 
 type Holder = Record<string, unknown>;
 
-/** Every scalar is a text. */
+/** A schema that parses every scalar as a string. */
 const TEXTS = new Schema([...FAILSAFE_SCHEMA.tags, mergeTag]);
 
-/** A number, or true or false, where a text belongs. */
+/** The location of a number or boolean that should be a string. */
 interface Misread {
   readonly holder: Holder;
   readonly path: readonly string[];
 }
 
-/** Puts the texts of `source` into the one document that was read from it. */
+/**
+ * Restores the original strings in place in `document`, which must have been parsed from `source`.
+ */
 export function keepTexts(document: unknown, source: string, options: LoadOptions): void {
   const misread = misreadIn(document, clusterSchema(), []);
   if (misread.length === 0) return;
@@ -26,7 +28,7 @@ export function keepTexts(document: unknown, source: string, options: LoadOption
   try {
     written = loadAll(source, { ...options, schema: TEXTS }).find(isHolder);
   } catch {
-    // A tag of the user's own: it says what a value is.
+    // The source has an explicit YAML tag, so keep the types that the user specified.
     return;
   }
   for (const { holder, path } of misread) {
@@ -63,7 +65,7 @@ function isMisread(key: string, value: unknown, { type = [] }: FieldSchema): boo
   );
 }
 
-/** Of a mapping or a list. */
+/** Returns an entry of a mapping or list, or undefined. */
 const at = (holder: unknown, key: string): unknown =>
   isHolder(holder) && Object.hasOwn(holder, key) ? holder[key] : undefined;
 

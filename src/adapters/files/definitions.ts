@@ -1,13 +1,13 @@
-/** What `crds/` says of a cluster's file and of PostgreSQL's parameters; read once. */
+/** Loads and caches the cluster schema and the PostgreSQL parameter definitions from `crds/`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ParameterForms } from '../../core/spec/parameter-forms';
 
-/** The same place seen from `src` and from `dist`. */
+/** The relative path works from both `src` and `dist`. */
 const read = (name: string): unknown =>
   JSON.parse(readFileSync(join(__dirname, '../../../crds', name), 'utf8'));
 
-/** The parts of JSON Schema that the schema of a cluster uses to say where a value may be. */
+/** The subset of JSON Schema that describes the structure of a cluster file. */
 export interface FieldSchema {
   readonly type?: string | readonly string[];
   readonly properties?: Readonly<Record<string, FieldSchema>>;

@@ -1,6 +1,6 @@
 /**
- * From a file to a spec, or to everything that is wrong with it at once: the text, the fields and
- * their types (`crds/`), and how they fit together (`core/spec/checks`).
+ * Converts a file to a spec, or reports all its problems at once. Validation covers the syntax, the
+ * fields and their types (`crds/`), and consistency between fields (`core/spec/checks`).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
@@ -20,14 +20,14 @@ import { foldErrors, type SchemaFinding } from './folding';
 import { FILE_BYTES_MAX, parseYaml, tooLarge, type Parsed } from './yaml';
 
 const KIND = 'PostgresCluster';
-/** Kinds that one may look for, and what to do instead. */
+/** Unsupported kinds that users may expect, each with the alternative to suggest. */
 const KINDS_ELSEWHERE: Readonly<Record<string, string>> = {
   Backup: 'run `pgswarm backup`',
   ScheduledBackup: `write it under spec.backup.schedules of the ${KIND}`,
   Restore: `use ${KIND}, the one kind there is`,
 };
 
-/** Whoever has made more mistakes has taken another file. */
+/** A file with more errors than this is probably the wrong file. */
 const ERRORS_MAX = 200;
 
 export interface Validated {
@@ -37,7 +37,7 @@ export interface Validated {
   readonly findings: readonly Finding[];
 }
 
-/** Reads one document; nothing of its content has been judged yet. */
+/** Reads and parses one document without validating it. */
 export function readDocument(path: string): Parsed {
   let bytes: Buffer;
   try {
@@ -53,16 +53,16 @@ export function readDocument(path: string): Parsed {
   return documentOf(bytes, path);
 }
 
-/** The same of what is piped into the command. */
+/** Like `readDocument`, but reads standard input. */
 export const readStandardInput = (): Parsed =>
   documentOf(readStart(0, FILE_BYTES_MAX + 1), 'stdin');
 
 export interface Decoded extends Parsed {
-  /** null when it is too large, or not text in UTF-8. */
+  /** The source text, or null if the file is too large or is not UTF-8. */
   readonly text: string | null;
 }
 
-/** The document in a file's content; null: it is larger than any that is read. */
+/** Decodes and parses a file's content. `bytes` is null if the file was too large to read. */
 export function documentOf(bytes: Buffer | null, path: string): Decoded {
   if (bytes === null || bytes.length > FILE_BYTES_MAX) return { ...tooLarge(path), text: null };
   const encoding = encodingOf(bytes);
@@ -87,7 +87,7 @@ function decode(bytes: Buffer, encoding: Encoding): string | null {
 /** PowerShell writes UTF-16. */
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
-/** By its mark; without one by its first character, which leaves one of the two bytes empty. */
+/** Detects UTF-16 from the byte order mark, or from the zero byte of a leading ASCII character. */
 function encodingOf([first = 0, second = 0]: Buffer): Encoding {
   const isPlain = (byte: number): boolean => byte >= 9 && byte < 127;
   if ((first === 0xff && second === 0xfe) || (isPlain(first) && second === 0)) return 'utf-16le';
@@ -98,7 +98,7 @@ function encodingOf([first = 0, second = 0]: Buffer): Encoding {
 export const parseDocument = (text: string, sourceName: string): Parsed =>
   parseYaml(text, sourceName);
 
-/** Never reads more than it may use, whatever the file stands for. */
+/** Reads at most `bytesMax` bytes, even from an endless source such as a pipe or device. */
 function readStart(file: number, bytesMax: number): Buffer {
   const buffer = Buffer.alloc(bytesMax);
   let length = 0;
@@ -126,7 +126,7 @@ function unreadable(path: string, error: unknown): Finding {
   return errorAt(path, message, hint);
 }
 
-/** Everything that is right or wrong with a document; `others` are the clusters there are already. */
+/** Validates a document and returns all findings. `others` lists the existing clusters. */
 export function validate(
   document: unknown,
   others: readonly OtherCluster[] = [],
@@ -141,12 +141,12 @@ export function validate(
   const sound = withoutFaults(document, faults) as Draft<PostgresCluster>;
   const known = [...faults.map(({ finding }) => finding), ...checkSpec(sound, others, around)];
   const findings = sortFindings([...known, ...checkWithPostgres(sound, known)]);
-  // No error means that the schema has found none: it is the whole document.
+  // The cast is safe because a document without errors has passed schema validation.
   const spec = hasErrors(findings) ? null : specOf(document as PostgresCluster, others, around);
   return { spec, document, findings };
 }
 
-/** What PostgreSQL would refuse later, and of which nothing was said yet. */
+/** Finds parameters that PostgreSQL would reject, skipping those that already have a finding. */
 function checkWithPostgres(
   { spec }: Draft<PostgresCluster>,
   known: readonly Finding[],
@@ -165,7 +165,7 @@ function checkWithPostgres(
 const specOf = (document: PostgresCluster, others: readonly OtherCluster[], around: Around): Spec =>
   withDefaults(document, subnetFor(document.metadata.name, others, around));
 
-/** Some of it, so that it is neither long to find out nor long to read. */
+/** Reports only the first ERRORS_MAX errors, to limit processing time and output. */
 function hopeless(document: unknown, errors: readonly ErrorObject[]): Validated {
   const faults = foldErrors(errors.slice(0, ERRORS_MAX)).map(({ finding }) => finding);
   const message = `more than ${ERRORS_MAX} things are wrong`;
@@ -183,7 +183,10 @@ function schemaValidator(): ValidateFunction {
   return compiled;
 }
 
-/** The fields of another kind say nothing about this one: no more is looked at. */
+/**
+ * Rejects a document of a different kind early, because errors about its fields would be
+ * meaningless.
+ */
 function checkKind(document: unknown): Finding | null {
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {
     const hint = `begin with \`apiVersion: pgswarm.dev/v1\` and \`kind: ${KIND}\``;
@@ -197,8 +200,8 @@ function checkKind(document: unknown): Finding | null {
 }
 
 /**
- * A copy in which everything that is wrong is undefined. It keeps its place: the items of a list
- * keep their numbers, and a mapping with one wrong entry does not look empty.
+ * Returns a copy with every invalid value set to undefined. Values are not deleted, so list items
+ * keep their indexes and a mapping with one invalid entry does not appear empty.
  */
 function withoutFaults(document: unknown, faults: readonly SchemaFinding[]): unknown {
   const copy = structuredClone(document);

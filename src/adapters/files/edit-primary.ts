@@ -1,7 +1,7 @@
 /**
- * Changes the declared primary in a file and nothing else: comments, order and spelling stay as
- * the people who wrote it want them. The text is edited where the name stands; whether that was the
- * right place is asked of the parser, and in doubt nothing is changed.
+ * Changes the declared primary in a file while preserving comments, order and formatting. The name
+ * is replaced in the source text, and the result is parsed to verify the edit. If the edit is
+ * ambiguous, it is refused.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from './documents';
@@ -10,7 +10,7 @@ export type Edited =
   | { readonly kind: 'edited'; readonly text: string }
   | { readonly kind: 'refused'; readonly because: string };
 
-/** `primary: pg1`, in a line of its own or between braces, quoted or not. */
+/** Matches `primary: pg1` in block or flow style, with or without quotes. */
 const PRIMARY =
   /(?<before>(?:^|[\s{,])(?:primary|"primary"|'primary')[ \t]*:[ \t]+)(?<quote>["']?)(?<name>[a-z0-9-]+)\k<quote>(?=[\s,}]|$)/gm;
 
@@ -33,7 +33,7 @@ export function editPrimary(text: string | null, from: string, to: string): Edit
 
 const refused = (because: string): Edited => ({ kind: 'refused', because });
 
-/** The document as it is to be; null when it does not declare `from`. */
+/** Returns the expected document after the edit, or null if the declared primary is not `from`. */
 function withPrimary(document: unknown, from: string, to: string): unknown {
   const spec = (document as { readonly spec?: { readonly primary?: unknown } } | undefined)?.spec;
   if (spec?.primary !== from) return null;

@@ -1,6 +1,6 @@
 /**
- * The schema validator's errors in our sentences, one per place. The validator says what its rule
- * was; a user wants to know what to write.
+ * Converts schema validator errors to findings, one per path. The validator names the violated
+ * rule, whereas a finding tells the user what to write.
  */
 import { type ErrorObject } from 'ajv';
 import { errorAt, fieldPath, quoted, type Finding } from '../../core/spec/findings';
@@ -16,13 +16,16 @@ interface Schema {
   readonly 'x-form'?: string;
 }
 
-/** A finding and the place in the document, as a list of keys, that it makes useless. */
+/** A finding, and the key path of the value that it invalidates. */
 export interface SchemaFinding {
   readonly finding: Finding;
   readonly place: readonly string[];
 }
 
-/** What the design has and this version has not, so that nobody looks for a spelling mistake. */
+/**
+ * Fields that this version does not implement. They get a specific hint so that users do not
+ * suspect a typo.
+ */
 const LATER: Readonly<Record<string, string>> = {
   'spec.postgres.extensions': 'put the extensions into an image of your own, `spec.image`',
   'spec.paused': 'use `pgswarm pause`',
@@ -33,7 +36,7 @@ interface Said {
   readonly hint: string;
 }
 
-/** What a text must look like, where a pattern alone would say nothing to people. */
+/** Messages for string formats, where showing the regular expression would not help the user. */
 const FORMS: Readonly<Record<string, (text: string) => Said | null>> = {
   size: (text) => problemOf(parseSize(text)),
   duration: (text) => problemOf(parseDuration(text)),
@@ -73,7 +76,7 @@ const FORMS: Readonly<Record<string, (text: string) => Said | null>> = {
 
 const problemOf = (parsed: Parsed): Said | null => (parsed.kind === 'problem' ? parsed : null);
 
-/** At most one finding for each place, in the validator's order. */
+/** Returns at most one finding per path, in the validator's order. */
 export function foldErrors(errors: readonly ErrorObject[]): SchemaFinding[] {
   const seen = new Set<string>();
   return errors
@@ -110,7 +113,7 @@ function missing(place: readonly string[], schema: Schema, name: string): Schema
   const meaning = field?.description === undefined ? '' : ` (${firstSentence(field.description)})`;
   const example = exampleOf(name, field);
   const hint = example === null ? `add it${meaning}` : `add it, such as ${example}${meaning}`;
-  // What is missing makes nothing useless: the other fields are still checked.
+  // Point at the missing field rather than its parent, so that its siblings are still checked.
   return {
     place: [...place, name],
     finding: errorAt(fieldPath(pathOf(place), name), 'this field is required', hint),
@@ -194,7 +197,7 @@ function wrongType(value: unknown, schema: Schema): Said {
   };
 }
 
-/** YAML decides by the quotation marks what is a number. */
+/** Returns a hint if an integer was quoted, which makes it a string in YAML. */
 function quoting(value: unknown, wanted: readonly string[]): string | null {
   if (wanted.includes('integer') && typeof value === 'string' && /^\d+$/.test(value)) {
     return `write it without quotation marks: ${value}`;
@@ -206,13 +209,13 @@ function wrongChoice(value: unknown, schema: Schema, error: ErrorObject): Said {
   const params = error.params as { readonly allowedValue?: unknown };
   const allowed = (schema.enum ?? [params.allowedValue]).map(String);
   const shown = typeof value === 'object' && value !== null ? nounOf(kindOf(value)) : String(value);
-  // Nobody mistypes 19 for 15.
+  // Do not suggest a similar spelling for numbers: 19 is not a typo for 15.
   const meant = typeof value === 'number' ? null : nearest(shown, allowed);
   const hint = `write ${(meant === null ? allowed : [meant]).join(' or ')}`;
   return { message: `${quoted(shown)} is not possible here`, hint };
 }
 
-/** Sentences for the bounds that the schema has. */
+/** Messages for the schema's limit keywords. */
 const BOUNDS: Readonly<
   Record<string, (limit: number) => readonly [message: string, hint: string]>
 > = {

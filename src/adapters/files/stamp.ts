@@ -1,7 +1,10 @@
-/** Whether a file is the one that was seen before. */
+/** File change detection. */
 import { stat } from 'node:fs/promises';
 
-/** Tells one file from another under the same name; null while an editor replaces it. */
+/**
+ * Returns a value that changes when the file is modified or replaced. Returns null if the file is
+ * missing, for example while an editor replaces it.
+ */
 export async function stampOf(path: string): Promise<string | null> {
   try {
     const { mtimeMs, size, ino } = await stat(path);

@@ -1,11 +1,11 @@
-/** Tar archives, made while they are read. */
+/** Creates tar archives as streams. */
 import { type Readable } from 'node:stream';
 import { pack, type Pack } from 'tar-stream';
 
 export interface TarEntry {
-  /** With slashes. */
+  /** Uses forward slashes as separators. */
   readonly path: string;
-  /** null: a folder. */
+  /** null for a directory. */
   readonly content: Buffer | null;
   readonly mode: number;
   readonly modifiedAt: Date;
@@ -20,7 +20,7 @@ export function tarStream(entries: Iterable<TarEntry> | AsyncIterable<TarEntry>)
   return tar;
 }
 
-/** No faster than they are taken. */
+/** Writes the entries one at a time, respecting backpressure. */
 async function fill(
   tar: Pack,
   entries: Iterable<TarEntry> | AsyncIterable<TarEntry>,

@@ -1,11 +1,11 @@
 /**
- * Why a line is not YAML, in the words of whoever has written it. The parser says where it gave up,
- * which may be on the line after the one with the mistake.
+ * Explains common YAML syntax errors in the user's terms. The parser only reports where it stopped,
+ * which may be the line after the mistake.
  */
 import { quoted } from '../../core/spec/findings';
 
 export interface Cause {
-  /** Both begin with 0. */
+  /** Line and column are zero-based. */
   readonly line: number;
   readonly column: number;
   readonly message: string;
@@ -14,11 +14,11 @@ export interface Cause {
 
 type Judge = (line: string) => Omit<Cause, 'line'> | null;
 
-/** `name: value`, perhaps as the first field of a list's item. */
+/** Matches `name: value`, optionally as the first field of a list item. */
 const FIELD = /^(?<before>\s*(?:- +)*(?<name>[\w."'-]+):[ \t]+)(?<value>\S.*)$/;
-/** Looks like a space, and is none for YAML. */
+/** Characters that look like a space but are not whitespace in YAML. */
 const SPACE = /[\u00a0\u1680\u2000-\u200b\u202f\u205f\u3000]/;
-/** Behind the colon; an address such as `tcp://…` is a value and no field. */
+/** Matches a field with no space after the colon, but not a URL such as `tcp://…`. */
 const NO_SPACE = /^(?<before>\s*(?:- +)*(?<name>[A-Za-z_][\w.-]*):)(?<value>[^\s:/].*)$/;
 const RESERVED = /^[@`%*]/;
 const QUOTED_PART = /^(?:"(?:[^"\\]|\\.)*"|'(?:[^']|'')*')\s*[^\s#]/;
@@ -54,7 +54,7 @@ const unquoted: Judge = (line) => {
   return { column: before.length, message, hint };
 };
 
-/** null when nothing is known of it. `at` is the line of the parser's complaint, from 0 on. */
+/** Returns null if no known cause matches. `at` is the zero-based line of the parser error. */
 export function causeOf(lines: readonly string[], at: number): Cause | null {
   const before = lines.findLastIndex((line, index) => index < at && /^\s*[^\s#]/.test(line));
   const judged: readonly (readonly [number, Judge])[] = [

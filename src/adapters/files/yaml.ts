@@ -1,26 +1,23 @@
-/**
- * YAML text from a file, with bounds on everything that a file can make large: its length, its
- * depth, and what its aliases stand for.
- */
+/** Parses YAML with limits on file size, nesting depth and alias expansion. */
 import { CORE_SCHEMA, loadAll, mergeTag, Schema, YAMLException } from 'js-yaml';
 import { errorAt, quoted, type Finding } from '../../core/spec/findings';
 import { keepTexts } from './as-written';
 import { causeOf } from './yaml-causes';
 
-/** No cluster's file is longer; Swarm's store could not keep one that is. */
+/** Size limit for a cluster file. The Swarm store could not hold a larger one. */
 export const FILE_BYTES_MAX = 1024 * 1024;
 const DEPTH_MAX = 50;
-/** Each may add as many levels again as a document has. */
+/** Each alias can add up to DEPTH_MAX further levels of nesting. */
 const ALIASES_MAX = 100;
-/** Values and characters once every alias is written out. */
+/** Limit on the number of values plus characters after alias expansion. */
 const EXPANDED_MAX = 1_000_000;
 
 const BOUNDS = { maxDepth: DEPTH_MAX, maxAliases: ALIASES_MAX };
-/** With `<<: *other`, as people know it from Compose files. */
+/** Supports merge keys (`<<: *other`), as Compose files do. */
 const SCHEMA = new Schema([...CORE_SCHEMA.tags, mergeTag]);
 
 export interface Parsed {
-  /** undefined when nothing could be read. */
+  /** undefined if reading or parsing failed. */
   readonly document: unknown;
   readonly findings: readonly Finding[];
 }
@@ -37,7 +34,7 @@ export const tooLarge = (sourceName: string): Parsed =>
     'a cluster takes a few lines: is it this file?',
   );
 
-/** The one document of a text. `sourceName` is shown in findings: a file's name, `stdin`. */
+/** Parses exactly one document. `sourceName`, a file name or `stdin`, appears in findings. */
 export function parseYaml(text: string, sourceName: string): Parsed {
   if (text.length > FILE_BYTES_MAX) return tooLarge(sourceName);
   let documents: unknown[];
@@ -46,7 +43,7 @@ export function parseYaml(text: string, sourceName: string): Parsed {
   } catch (error) {
     return notYaml(error, text, sourceName);
   }
-  // A `---` at the end, or a comment before the first one, is an empty document.
+  // Ignore the empty documents produced by a trailing `---` or a comment before the first `---`.
   const [document, ...more] = documents.filter((found) => found !== null && found !== undefined);
   if (document === undefined) {
     return problem(sourceName, 'the file is empty', 'write one PostgresCluster, as in examples/');
@@ -85,7 +82,9 @@ function notYaml(error: unknown, text: string, sourceName: string): Parsed {
   return problem(path, `not YAML: ${reason}`, hint);
 }
 
-/** Counts with every alias written out, and stops early: an alias may even stand for itself. */
+/**
+ * Measures the document with aliases expanded. Stops at the limit, because aliases can be cyclic.
+ */
 function isTooLarge(document: unknown): boolean {
   const open: unknown[] = [document];
   let size = 0;
