@@ -1,12 +1,12 @@
-/** Takes the output of `git cat-file --batch` apart as it comes, and keeps no more than one blob. */
+/** Streaming parser for `git cat-file --batch` output. Buffers at most one blob. */
 
 const HEADER = /^([0-9a-f]+) (?:(missing)|(\w+) (\d+))$/;
 
 interface Blob {
   readonly id: string;
-  /** Bytes to come, the line's end after the content included. */
+  /** Remaining bytes, including the newline after the content. */
   left: number;
-  /** null: it is too large to be kept. */
+  /** null if the blob is too large and is being discarded. */
   readonly parts: Buffer[] | null;
 }
 
@@ -45,7 +45,7 @@ export class BlobReader {
     const blob = this.#blob;
     if (blob === null) return part;
     const taken = part.subarray(0, blob.left);
-    // The stream's buffers are used again: what is kept is copied by concat at the end.
+    // This is a view of the stream's chunk. `concat` copies it once the blob is complete.
     blob.parts?.push(taken);
     blob.left -= taken.length;
     if (blob.left === 0) {

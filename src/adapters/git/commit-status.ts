@@ -1,4 +1,4 @@
-/** Tells another program what became of a commit: a JSON document, posted. */
+/** Posts the result of applying a commit to an external service as JSON. */
 import { messageOf, OperatingError } from '../../core/errors';
 import { type Commit } from '../../core/git/source';
 import { readSecret } from './repository';
@@ -7,7 +7,7 @@ export interface Verdict {
   readonly repository: string;
   readonly branch: string;
   readonly commit: Commit;
-  /** In GitHub's and Gitea's words; `failure` when a file was refused. */
+  /** Commit status as defined by GitHub and Gitea. `failure` means that a file was rejected. */
   readonly state: 'success' | 'failure' | 'pending';
   /** One line. */
   readonly description: string;
@@ -17,7 +17,10 @@ export interface Verdict {
 
 const TIMEOUT_MS = 10_000;
 
-/** Throws when it was not taken. Nobody waits for it: the cluster does not depend on it. */
+/**
+ * Throws if the status is not accepted. Cluster operation does not wait for or depend on the
+ * result.
+ */
 export async function postVerdict(
   url: string,
   headerFile: string | null,
@@ -32,7 +35,7 @@ export async function postVerdict(
       ...(headerFile === null ? {} : headerOf(await readSecret(headerFile), headerFile)),
     },
     body: JSON.stringify({ context: 'pgswarm', ...verdict }),
-    // A header with a token is for this server and for no other one.
+    // Following a redirect could leak the token to a different server.
     redirect: 'error',
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch((error: unknown) => {
@@ -50,7 +53,7 @@ const notTaken = (because: string): OperatingError =>
     `the commit's status was not taken: ${because}`,
   );
 
-/** `Authorization: Bearer …`, as in a request. */
+/** Parses one HTTP header line, such as `Authorization: Bearer …`. */
 function headerOf(text: string, file: string): Record<string, string> {
   const match = /^([\w-]+):\s*([^\r\n]+)$/.exec(text.trim());
   const [, name, value] = match ?? [];

@@ -1,14 +1,13 @@
-/** What git complains about, as an error of ours: what it is, and what to do. */
+/** Converts git's error output to an OperatingError with a code and a hint. */
 import { OperatingError } from '../../core/errors';
 
 interface Known {
   readonly pattern: RegExp;
   readonly code: string;
-  /** What to do. */
   readonly hint: string;
 }
 
-/** In this order: a server that refuses is often said to be unreachable, too. */
+/** Order matters: when a server denies access, git often prints a connection error as well. */
 const KNOWN: readonly Known[] = [
   {
     pattern: /host key verification failed|remote host identification has changed/i,
@@ -55,13 +54,14 @@ export function gitFailure(command: string, complaint: string): OperatingError {
 }
 
 /**
- * After anything but a push: whether the copy of the repository may be broken, and should be made anew.
- * Nobody outruns a fetch: a ref that cannot be locked then was left behind by one that was killed.
+ * Whether the local clone may be corrupt and should be recreated. Not valid for push errors.
+ * Fetches never run concurrently, so a ref lock failure means that a killed fetch left a stale
+ * lock.
  */
 export const isLocalFault = (error: unknown): boolean =>
   error instanceof OperatingError && ['GitFailed', 'GitOutrun'].includes(error.code);
 
-/** On one line, without what git prefixes and advises. */
+/** Joins the last lines of git's error output, dropping prefixes and warnings. */
 function lastWords(complaint: string): string {
   const lines = complaint
     .split(/[\r\n]+/)

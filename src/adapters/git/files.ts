@@ -1,4 +1,4 @@
-/** Which of a repository's YAML files are about our kinds, and what they say. */
+/** Finds and parses the pgswarm files among a repository's YAML files. */
 import { setImmediate as others } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { type GitFile } from '../../core/git/follow';
@@ -6,36 +6,42 @@ import { type Finding } from '../../core/spec/findings';
 import { documentOf } from '../files/documents';
 import { type GitRepository, type TreeEntry } from './repository';
 
-/** A file of ours, read. */
+/** A parsed pgswarm file. */
 export interface ReadFile extends GitFile {
   readonly mode: string;
-  /** null: it is too large, or not text. */
+  /** null if the file is too large or is not UTF-8. */
   readonly text: string | null;
-  /** undefined when nothing could be read. */
+  /** undefined if the file could not be parsed. */
   readonly document: unknown;
   readonly findings: readonly Finding[];
 }
 
 type Content = Pick<ReadFile, 'cluster' | 'text' | 'document' | 'findings'>;
 
-/** Whatever has none of these is not about us, and is not looked at any further. */
+/** Files containing none of these strings are skipped without parsing. */
 const MARKS = ['pgswarm.dev/', 'PostgresCluster'];
-/** The leader has leases to grant meanwhile, also between two files of a megabyte each. */
+/**
+ * Yield to the event loop after this many files, and after each parsed file (up to 1 MB), so that
+ * the leading operator can keep granting leases.
+ */
 const AT_ONCE = 25;
-/** Of all files about us: more than thousands of clusters take. */
+/** Limit on the total size of pgswarm files. Enough for thousands of clusters. */
 const TEXT_BYTES_MAX = 16 * 1024 ** 2;
 
-/** Reads what it has not read before: a blob is the same for ever. */
+/** Caches parsed files, which is safe because blobs are immutable. */
 export class GitFiles {
   readonly #repository: GitRepository;
-  /** null: not about our kinds. */
+  /** A null value marks a file that is not a pgswarm file. */
   #known = new Map<string, Content | null>();
 
   constructor(repository: GitRepository) {
     this.#repository = repository;
   }
 
-  /** Files at `head` that are about our kinds; those at `ours` are, whatever is in them now. */
+  /**
+   * Returns the pgswarm files at `head`. Paths in `ours` are parsed even if they contain none of
+   * MARKS.
+   */
   async at(
     head: string,
     ours: ReadonlySet<string>,
@@ -56,7 +62,7 @@ export class GitFiles {
     signal: AbortSignal,
   ): Promise<void> {
     const wanted = new Map(entries.map((entry) => [keyOf(entry, ours), entry]));
-    // What is in no file any more is forgotten.
+    // Evict entries that are no longer in the tree.
     const kept = [...this.#known].filter(([key]) => wanted.has(key));
     this.#known = new Map(kept);
     const missing = [...wanted].filter(([key]) => !this.#known.has(key));
@@ -76,7 +82,7 @@ export class GitFiles {
       },
       signal,
     );
-    // The same blob may stand at many paths, and is kept for each.
+    // A blob can appear at several paths and is cached once per path, so count each occurrence.
     const known = kept.reduce((sum, [, content]) => sum + (content?.text?.length ?? 0), 0);
     const all = missing.reduce((sum, [, { blob }]) => sum + (marked.get(blob)?.length ?? 0), known);
     if (Math.max(bytes, all) > TEXT_BYTES_MAX) throw tooMuch();
@@ -94,7 +100,10 @@ function tooMuch(): OperatingError {
   return new OperatingError('transient', 'GitTooManyFiles', text);
 }
 
-/** A finding names the path; and what a path says depends on whether it was ours before. */
+/**
+ * The cache key includes the path, which appears in findings, and membership in `ours`, which
+ * affects whether the file is parsed.
+ */
 const keyOf = ({ path, blob }: TreeEntry, ours: ReadonlySet<string>): string =>
   `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;
 
@@ -104,7 +113,7 @@ function contentOf(path: string, content: Buffer | null): Content | null {
   return { cluster: clusterOf(document), text, document, findings };
 }
 
-/** Another program's object that mentions ours. */
+/** Whether the document belongs to a different tool and merely mentions pgswarm. */
 function isForeign(document: unknown): boolean {
   const { apiVersion, kind } = (document ?? {}) as Record<string, unknown>;
   return (
@@ -114,7 +123,7 @@ function isForeign(document: unknown): boolean {
   );
 }
 
-/** The cluster that a file is about, as far as it can be told. */
+/** Returns the cluster name of an unvalidated document, or null if it has none. */
 export function clusterOf(document: unknown): string | null {
   const { metadata } = (document ?? {}) as { readonly metadata?: { readonly name?: unknown } };
   return typeof metadata?.name === 'string' ? metadata.name : null;

@@ -1,6 +1,6 @@
 /**
- * Runs the git binary: arguments only, no shell; no question is ever asked; everything has a limit
- * of time and of output. Nothing of the machine's own configuration is read.
+ * Runs git without a shell or interactive prompts, with limits on run time and output size. The
+ * host's git configuration is ignored.
  */
 import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
@@ -12,30 +12,30 @@ export interface GitOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs?: number;
   readonly input?: string;
-  /** Gets standard output as it comes; without it, it is kept and returned. */
+  /** Receives standard output as it arrives. If absent, the output is buffered and returned. */
   readonly onOutput?: (part: Buffer) => void;
 }
 
 const TIMEOUT_MS = 60_000;
 const OUTPUT_BYTES_MAX = 64 * 1024 ** 2;
-/** The last lines of what git complains about say why it ended. */
+/** Only the end of standard error is kept, since it contains the cause of a failure. */
 const ERROR_BYTES_MAX = 8_192;
 
 interface Ended {
   readonly status: number | string;
   readonly output: string;
-  /** What git says why. */
+  /** The end of standard error. */
   readonly complaint: string;
 }
 
-/** Standard output of a command that ended well; throws OperatingError with git's own words. */
+/** Returns standard output. On failure, throws an OperatingError with git's message. */
 export async function runGit(args: readonly string[], options: GitOptions): Promise<string> {
   const ended = await run(args, options);
   if (ended.status !== 0) throw failure(args, ended);
   return ended.output;
 }
 
-/** The answer of a command that says yes by 0 and no by 1; anything else is an error, as above. */
+/** Returns true for exit status 0 and false for 1. Otherwise throws, like `runGit`. */
 export async function askGit(args: readonly string[], options: GitOptions): Promise<boolean> {
   const ended = await run(args, options);
   if (ended.status !== 0 && ended.status !== 1) throw failure(args, ended);
@@ -49,7 +49,7 @@ const commandOf = (args: readonly string[]): string =>
   args.find((each) => !each.startsWith('-')) ?? '';
 
 async function run(args: readonly string[], options: GitOptions): Promise<Ended> {
-  // A signal that was given before is not heard any more, and nothing would end the command.
+  // An already aborted signal fires no event, so the command would never be killed.
   options.signal.throwIfAborted();
   const timeout = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
   const child = spawn('git', [...args], {
@@ -72,7 +72,7 @@ async function run(args: readonly string[], options: GitOptions): Promise<Ended>
   child.stderr.setEncoding('utf8').on('data', (part: string) => {
     complaint = `${complaint}${part}`.slice(-ERROR_BYTES_MAX);
   });
-  // It may have ended before it has read everything.
+  // git may exit before reading all its input.
   child.stdin.on('error', () => undefined);
   child.stdin.end(options.input ?? '');
   bearTheBlame(child.pid);
@@ -96,24 +96,24 @@ async function run(args: readonly string[], options: GitOptions): Promise<Ended>
 const late = (command: string, ms: number): OperatingError =>
   new OperatingError('transient', 'GitUnreachable', `git ${command} did not end in ${ms / 1000} s`);
 
-/** ssh and git's helpers are processes of their own. */
+/** Kills the whole process group, to include ssh and git's helper processes. */
 function endGroup(pid: number | undefined): void {
   try {
     if (pid !== undefined) process.kill(-pid, 'SIGKILL');
   } catch (error) {
-    // It has just ended by itself.
+    // ESRCH means that the processes have already exited.
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
 
-/** When memory runs out, a repository that is too large ends git, and not the operator. */
+/** Makes the OOM killer choose git instead of the operator if a repository is too large. */
 function bearTheBlame(pid: number | undefined): void {
   if (pid === undefined) return;
   // Best effort: git may have exited already, and only Linux has this file.
   void writeFile(`/proc/${pid}/oom_score_adj`, '1000').catch(() => undefined);
 }
 
-/** How the network is reached is the machine's own affair; the rest of its settings is not ours. */
+/** Passes on only PATH and the proxy and CA certificate settings from the environment. */
 function inherited(): NodeJS.ProcessEnv {
   const kept =
     /^(PATH|https?_proxy|no_proxy|all_proxy|HTTPS?_PROXY|NO_PROXY|ALL_PROXY|SSL_CERT_.*)$/;

@@ -1,6 +1,6 @@
 /**
- * The operator's copy of the branch that it follows: bare, without large blobs, and at first
- * without old commits; the rest of the history comes when somebody asks what descends from what.
+ * The operator's bare clone of the tracked branch. It omits large blobs and starts shallow. The
+ * full history is fetched only when an ancestry check needs it.
  */
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,16 +26,16 @@ export interface Replacement {
   readonly message: string;
 }
 
-/** Many repositories need no more to tell that one head follows the other. */
+/** Depth of the initial fetch, which is often enough for ancestry checks. */
 const FIRST_DEPTH = 50;
 const FIRST_FETCH_MS = 10 * 60_000;
 const FILES_MAX = 50_000;
 const AUTHOR = { name: 'pgswarm', email: 'pgswarm@localhost' };
 
 export interface Folders {
-  /** For the copy of the repository. */
+  /** Directory for the clone. */
   readonly cache: string;
-  /** In memory: for the copy of the key. */
+  /** In-memory directory for the copy of the SSH key. */
   readonly run: string;
 }
 
@@ -50,14 +50,14 @@ export class GitRepository {
     this.#folders = folders;
   }
 
-  /** Fetches the branch and tells where it is now. */
+  /** Fetches the branch and returns its head commit. */
   async fetch(signal: AbortSignal): Promise<Commit> {
     await this.#prepare(signal);
     await this.#fetch([], signal);
     return this.#commit([`refs/remotes/origin/${this.#settings.branch}`], signal);
   }
 
-  /** The YAML files below the path, sorted. */
+  /** Lists the YAML files under the configured path, sorted. */
   async files(head: string, signal: AbortSignal): Promise<readonly TreeEntry[]> {
     const { path } = this.#settings;
     const below = path === '' ? [] : ['--', path];
@@ -73,7 +73,9 @@ export class GitRepository {
     throw new OperatingError('transient', 'GitTooManyFiles', text);
   }
 
-  /** Each blob's content, one after the other; null when it is too large to be a cluster's file. */
+  /**
+   * Calls `visit` for each blob in turn. The content is null if it is too large for a cluster file.
+   */
   async read(
     blobs: readonly string[],
     visit: (blob: string, content: Buffer | null) => void,
@@ -85,7 +87,10 @@ export class GitRepository {
     await this.#git(['cat-file', '--batch'], signal, { input: `${blobs.join('\n')}\n`, onOutput });
   }
 
-  /** Whether `head` is `ancestor` or comes after it. No is believed of a whole history only. */
+  /**
+   * Whether `head` equals or descends from `ancestor`. A negative result from a shallow clone is
+   * rechecked against the full history.
+   */
   async descends(head: string, ancestor: string, signal: AbortSignal): Promise<boolean> {
     if (await this.#isAncestor(ancestor, head, signal)) return true;
     const shallow = await this.#git(['rev-parse', '--is-shallow-repository'], signal);
@@ -94,15 +99,15 @@ export class GitRepository {
     return this.#isAncestor(ancestor, head, signal);
   }
 
-  /** The last commit up to `head` that has changed the file. */
+  /** Returns the last commit up to `head` that changed the file. */
   async lastChange(head: string, path: string, signal: AbortSignal): Promise<Commit> {
     return this.#commit([head, '--', path], signal);
   }
 
-  /** Pushes a commit with another text of one file; throws `GitOutrun` when the branch has moved. */
+  /** Commits and pushes new content for one file. Throws `GitOutrun` if the branch has moved. */
   async replace({ head, entry, text, message }: Replacement, signal: AbortSignal): Promise<Commit> {
     const file = join(this.#folders.cache, 'pgswarm.index');
-    // Nobody else writes here: what there is was left behind by one that was killed.
+    // There is no concurrent writer, so existing files were left by a killed process.
     for (const left of [file, `${file}.lock`]) await rm(left, { force: true });
     const index = { GIT_INDEX_FILE: file };
     const write = async (args: readonly string[], input = ''): Promise<string> =>
@@ -123,7 +128,8 @@ export class GitRepository {
     if (await this.#ask(['cat-file', '-e', ancestor], signal)) {
       return this.#ask(['merge-base', '--is-ancestor', ancestor, head], signal);
     }
-    // Of a commit that is not here nothing descends, unless something else is not here either.
+    // A missing commit is not an ancestor, provided the clone is intact. rev-list fails if it is
+    // not.
     await this.#git(['rev-list', '--quiet', head], signal);
     return false;
   }
@@ -175,12 +181,15 @@ export class GitRepository {
     return this.#judged(args, askGit(args, { environment, signal }));
   }
 
-  /** A copy that was broken by the end of a process, or of the disk, is made anew by the next fetch. */
+  /**
+   * Makes the next fetch recreate the clone if an error suggests corruption, for example after a
+   * killed process or a disk problem.
+   */
   async #judged<T>([command]: readonly string[], outcome: Promise<T>): Promise<T> {
     try {
       return await outcome;
     } catch (error) {
-      // What a push fails by is the server's affair.
+      // Push failures originate on the server and do not indicate a corrupt clone.
       if (command !== 'push' && isLocalFault(error)) this.#isThere = false;
       throw error;
     }
@@ -190,11 +199,12 @@ export class GitRepository {
     const { repository } = this.#settings;
     const { run, cache } = this.#folders;
     await mkdir(run, { recursive: true, mode: 0o700 });
-    // A repository on this machine may belong to somebody else: it was named, so it is trusted.
+    // A local repository may be owned by a different user. Trust it, since it was configured
+    // explicitly.
     const config = join(run, 'gitconfig');
     await writeFile(config, `[safe]\n\tdirectory = ${JSON.stringify(repository)}\n`);
     const settings = {
-      // Redirected, the token would go to another server; a move is to be seen.
+      // A redirect could leak the token to a different server and would hide a moved repository.
       'http.followRedirects': 'false',
       'http.lowSpeedLimit': '100',
       'http.lowSpeedTime': '20',
@@ -212,7 +222,7 @@ export class GitRepository {
       GIT_TERMINAL_PROMPT: '0',
       GIT_ASKPASS: 'true',
       GIT_LITERAL_PATHSPECS: '1',
-      // What was left out is too large to be wanted.
+      // Omitted blobs are too large to be cluster files, so never fetch them on demand.
       GIT_NO_LAZY_FETCH: '1',
       GIT_ALLOW_PROTOCOL: 'file:git:http:https:ssh',
       GIT_SSH_COMMAND: await this.#sshCommand(),
@@ -234,7 +244,7 @@ export class GitRepository {
     return { [`http.${origin}/.extraHeader`]: `Authorization: Basic ${basic}` };
   }
 
-  /** ssh takes no key that others may read, and none without a line's end. */
+  /** Copies the key, because ssh rejects keys that others can read or that lack a final newline. */
   async #sshCommand(): Promise<string> {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
     if (!isSsh(repository) || sshKeyFile === null || knownHostsFile === null) return 'false';
@@ -253,7 +263,7 @@ export class GitRepository {
   }
 }
 
-/** Given to git by its environment: arguments are seen by everybody on the machine. */
+/** Passes settings through the environment, because arguments are visible to all local users. */
 const configuration = (settings: Readonly<Record<string, string>>): Record<string, string> => {
   const entries = Object.entries(settings);
   return {
@@ -267,7 +277,7 @@ const configuration = (settings: Readonly<Record<string, string>>): Record<strin
   };
 };
 
-/** A Docker secret's file. */
+/** Reads a mounted Docker secret. */
 export async function readSecret(path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8');

@@ -1,7 +1,7 @@
 /**
- * Listens for pushes: GitHub and Gitea sign the body (`X-Hub-Signature-256`), GitLab sends the
- * secret itself (`X-Gitlab-Token`). What a genuine message says is not looked at: it only means
- * that there is something to look at.
+ * Receives push webhooks. GitHub and Gitea sign the body (`X-Hub-Signature-256`), whereas GitLab
+ * sends the secret itself (`X-Gitlab-Token`). The payload is ignored; an authenticated request only
+ * triggers a fetch.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -10,19 +10,19 @@ import { answering, answerOf, refusalOf, send, type Answer } from '../control/js
 import { type Log } from '../log';
 
 export const WEBHOOK_PATH = '/webhook';
-/** GitHub sends no more. */
+/** GitHub's maximum payload size. */
 const BODY_BYTES_MAX = 25 * 1024 ** 2;
 const CONNECTIONS_MAX = 64;
 
 export interface WebhookPorts {
   readonly secret: () => Promise<string>;
-  /** Tells the leader; its answer is passed on. */
+  /** Notifies the leading operator. An error response is relayed to the sender. */
   readonly pushed: () => Promise<Answer>;
   readonly refused: (because: string, from: string | undefined) => void;
   readonly log: Log;
 }
 
-/** Not listening yet. */
+/** Creates the server. The caller must call `listen`. */
 export function createWebhookServer(ports: WebhookPorts): Server {
   const server = createServer(
     answering(
@@ -31,7 +31,7 @@ export function createWebhookServer(ports: WebhookPorts): Server {
         const each = await answer(ports, request);
         send(response, each, each.status === 413 ? { connection: 'close' } : {});
       },
-      // Whoever sends it is nobody yet.
+      // The sender may be unauthenticated, so give no details.
       () => refusalOf(503, 'WebhookFailed', 'The operator cannot take it now; send it again.'),
     ),
   );
@@ -57,14 +57,14 @@ async function answer(ports: WebhookPorts, request: IncomingMessage): Promise<An
   return told.status === 200 ? answerOf({ looking: true }, 202) : told;
 }
 
-/** The body is not kept. */
+/** Computes the signature without buffering the body. */
 async function signatureOf(secret: string, request: IncomingMessage): Promise<string> {
   const hmac = createHmac('sha256', secret);
   for await (const part of request as AsyncIterable<Buffer>) hmac.update(part);
   return `sha256=${hmac.digest('hex')}`;
 }
 
-/** null: whoever has sent it knows the secret. */
+/** Returns the reason for rejecting the request, or null if it is authenticated. */
 function whyForeign(
   secret: string,
   signature: string,
@@ -81,6 +81,6 @@ function whyForeign(
   return 'It is not signed: there is neither X-Hub-Signature-256 nor X-Gitlab-Token';
 }
 
-/** In the same time, whatever differs. */
+/** Compares in constant time, even if the lengths differ. */
 const isSame = (a: string, b: string): boolean => timingSafeEqual(digest(a), digest(b));
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
