@@ -1,4 +1,7 @@
-/** `120 of 300 MB` from pg_basebackup's progress (`123456/307200 kB (40%), 0/1 tablespace …`). */
+/**
+ * Converts a pg_basebackup progress line (`123456/307200 kB (40%), 0/1 tablespace …`) to `121 of
+ * 300 MB`. Returns null for other lines.
+ */
 export function parseBackupProgress(line: string): string | null {
   const match = /^\s*(\d+)\/(\d+) kB \(\d+%\)/.exec(line);
   if (match === null) return null;

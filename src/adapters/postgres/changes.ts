@@ -1,10 +1,12 @@
-/** Runs the statements that make a database as it is declared, and keeps account of them. */
+/** Runs the statements that reconcile a database with the spec, and records their outcome. */
 import { messageOf } from '../../core/errors';
 import { type LocalConnection } from './local-connection';
 
 const TIMEOUT_MS = 60_000;
 
-/** A statement that is refused keeps no other one from being tried. */
+/**
+ * A failed statement is recorded in `problems` and does not prevent independent ones from running.
+ */
 export class Changes {
   readonly #connection: LocalConnection;
   readonly done: string[];
@@ -16,7 +18,7 @@ export class Changes {
     this.problems = problems ?? [];
   }
 
-  /** The same account, on another connection. */
+  /** Returns an instance that uses a different connection but shares `done` and `problems`. */
   on(connection: LocalConnection): Changes {
     return new Changes(connection, this);
   }
@@ -27,7 +29,10 @@ export class Changes {
     }
   }
 
-  /** All or none of them. `shown`: what the log says instead. */
+  /**
+   * Runs the statements in one transaction and returns whether it succeeded. `shown` replaces them
+   * in the log.
+   */
   async makeTogether(statements: readonly string[], shown = statements): Promise<boolean> {
     if (statements.length === 0) return true;
     await ask(this.#connection, 'begin');

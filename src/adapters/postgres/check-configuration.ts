@@ -1,6 +1,6 @@
 /**
- * Configuration is tried before it is used: a server that reloads a bad file goes on with the old
- * settings, but would not start again after a crash.
+ * Validates configuration before it is applied. A server that reloads an invalid file keeps its old
+ * settings, but would fail to restart after a crash.
  */
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { totalmem } from 'node:os';
@@ -14,21 +14,21 @@ import { HBA_ERRORS } from './sql';
 
 const QUERY_MAX_MS = 5000;
 const MEGABYTE = 1024 * 1024;
-/** A parameter that is computed when the libraries are loaded. */
+/** A runtime-computed parameter. Querying it makes PostgreSQL load the preload libraries. */
 const COMPUTED = 'shared_memory_size';
 /** Where PostgreSQL looks for a library without a path (miscinit.c, `load_libraries`). */
 const SESSION_LIBRARIES = {
   session_preload_libraries: '',
   local_preload_libraries: '$libdir/plugins/',
 };
-/** What a start looks at in a data directory before it takes memory for itself. */
+/** The files that PostgreSQL reads from the data directory before it allocates shared memory. */
 const LOOKED_AT: readonly string[] = ['PG_VERSION', join('global', 'pg_control')];
 
 /**
- * A dry start: PostgreSQL does with the settings all that it does before it takes memory for itself,
- * the libraries of `shared_preload_libraries` included (manual: "postgres", option -C; a parameter
- * that is computed at start). Beside the data directory, where another PostgreSQL may be running.
- * Throws when it refuses them.
+ * Throws if PostgreSQL rejects the settings. `postgres -C` with a runtime-computed parameter
+ * performs startup up to the allocation of shared memory, including loading
+ * `shared_preload_libraries` (manual: "postgres"). The check uses a scratch directory because a
+ * server may be running in the data directory.
  */
 export async function checkSettings(
   text: string,
@@ -57,7 +57,7 @@ export async function checkSettings(
     if (libraries !== null) await ask(COMPUTED, '-c', `shared_preload_libraries=${libraries}`);
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'ProgramFailed') throw error;
-    // What ends a start before there is a log has no prefix.
+    // Errors raised before logging is initialized have no log prefix.
     const words = messages.length === 0 ? messageOf(error) : messages.join('; ');
     throw refused(words.replaceAll(candidate, 'the settings'), error);
   } finally {
@@ -66,8 +66,9 @@ export async function checkSettings(
 }
 
 /**
- * What every session loads, as one that the server loads: without a library that is missing the server
- * starts, but nobody can log in. Null when there is none.
+ * Returns the per-session preload libraries as a `shared_preload_libraries` value, or null if there
+ * are none. They need checking because a missing one lets the server start but makes every login
+ * fail.
  */
 async function sessionLibraries(
   text: string,
@@ -97,7 +98,7 @@ const refused = (words: string, cause?: unknown): OperatingError =>
     cause,
   );
 
-/** Has the running server read its `pg_hba.conf`; throws naming the lines that it refuses. */
+/** Makes the running server parse `pg_hba.conf`, and throws an error listing any invalid lines. */
 export async function checkHba(connection: LocalConnection): Promise<void> {
   const errors = await connection.query<{ line: string; error: string }>(HBA_ERRORS, {
     timeoutMs: QUERY_MAX_MS,

@@ -1,12 +1,12 @@
-/** Runs those of PostgreSQL's programs that work in sessions: psql, pg_dump, pg_restore, pg_amcheck. */
+/** Runs PostgreSQL client programs: psql, pg_dump, pg_restore and pg_amcheck. */
 import { sessionOptions } from '../../core/postgres/session';
 import { majorVersion } from './new-data-directory';
 import { runProgram, type ProgramOptions } from './programs';
 
 export interface ClientOptions extends ProgramOptions {
-  /** Parameters of its sessions, by name. */
+  /** Session parameters, by name. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** `user` where it does not log in as a superuser. */
+  /** Use `user` if the program does not connect as a superuser. */
   readonly kind?: 'program' | 'user';
   readonly password?: string;
 }

@@ -1,13 +1,14 @@
 /**
- * What pgswarm's own connections make of a column. PostgreSQL's releases differ in how wide a number
- * is (the timeline of IDENTIFY_SYSTEM is int4 up to 15, int8 from 16 on), and pg hands out the wider
- * ones as text. Here a whole number is a number, whatever its width, and a moment is text.
+ * Result type parsers for pgswarm's own connections. Integer widths differ between PostgreSQL
+ * releases (the timeline in IDENTIFY_SYSTEM is int4 up to 15 and int8 since 16), and pg returns
+ * int8 as a string by default. These parsers return all integers as numbers and leave timestamps as
+ * strings.
  */
 import { type CustomTypesConfig } from 'pg';
 
 type Parse = (text: string) => unknown;
 
-/** By the type's object identifier (pg_type.dat). All others are read as text. */
+/** Keyed by type OID (pg_type.dat). All other types are returned as strings. */
 const PARSERS: Readonly<Record<number, Parse>> = {
   16: (text) => text === 't',
   20: wholeNumber,

@@ -1,4 +1,4 @@
-/** Looks into every database: once in a while, since each takes a connection of its own. */
+/** Inspects every database. This runs infrequently because it needs one connection per database. */
 import {
   NAMES_MAX,
   type CollationsSeen,
@@ -15,7 +15,10 @@ const OPEN_DATABASES = `
 select datname as name from pg_database
  where datallowconn and datconnlimit <> -2 order by datname`;
 
-/** Those that PostgreSQL keeps in step with the primary's (17, `synced`) are no person's own. */
+/**
+ * Excludes slots synchronized from the primary (`synced`, PostgreSQL 17), which users do not
+ * manage.
+ */
 const LOGICAL_SLOTS = `
 select slot_name as name, active,
   (pg_wal_lsn_diff(
@@ -27,8 +30,8 @@ select slot_name as name, active,
  order by slot_name`;
 
 /**
- * Only collations by which an index is sorted matter, and to ask for the version of all takes long. That
- * of the database (100, "default") has its version beside the database.
+ * Checks only collations used by an index, since others do not matter and checking all versions is
+ * slow. The version of the default collation (OID 100) is stored in pg_database.
  */
 const DATABASE_CONTENTS = `
 with used as materialized (
@@ -76,7 +79,7 @@ export async function lookIntoDatabases(
     const [row] = await query<Row>({ ...address, database: database.name }, DATABASE_CONTENTS, [
       NAMES_MAX,
     ]).catch((error: unknown) => {
-      // It was dropped meanwhile: the others are looked at all the same.
+      // Skip a database that was dropped concurrently.
       if ((error as { code?: string }).code !== UNKNOWN_DATABASE) throw error;
       return [];
     });

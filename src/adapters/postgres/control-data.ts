@@ -1,4 +1,4 @@
-/** What a data directory that does not run says of itself. */
+/** Reads the control data of a stopped server's data directory. */
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { LIMIT_NAMES, type Limits } from '../../core/postgres/limits';
@@ -48,10 +48,10 @@ export function parseControlData(text: string): ControlFields {
 }
 
 /**
- * Control data with `endLsn`. After the clean stop of a primary the shutdown checkpoint is the
- * last record, and its end is exactly what `pg_last_wal_replay_lsn()` of a standby says once it has
- * replayed it. After the stop of a standby it is where its replay was. After a crash it is only the
- * least that is known: the WAL may go on.
+ * Returns the control data and `endLsn`, whose meaning depends on how the server stopped. For a
+ * cleanly stopped primary it is the end of the shutdown checkpoint, which equals
+ * `pg_last_wal_replay_lsn()` on a standby that has replayed everything. For a stopped standby it is
+ * the replay position. After a crash it is only a lower bound.
  */
 export async function readControlData(
   dataDirectory: string,
@@ -67,7 +67,8 @@ export async function readControlData(
   );
   return {
     systemIdentifier,
-    // Until the first checkpoint after a promotion only the other one is of the new timeline.
+    // Until the first checkpoint after a promotion, only `minRecoveryTimeline` has the new
+    // timeline.
     timeline: Math.max(timeline, Number(fields.minRecoveryTimeline)),
     clusterState,
     checkpointLsn: fields.redoLsn,
@@ -83,7 +84,7 @@ export async function readControlFields(
   return parseControlData(text);
 }
 
-/** Whether its checksum is right: of a running server it may have been copied while it was written. */
+/** Whether the checksum of pg_control is valid. A copy taken from a running server may be torn. */
 export async function isControlWhole(
   dataDirectory: string,
   binDirectory: string,
@@ -91,11 +92,11 @@ export async function isControlWhole(
   const said: string[] = [];
   const onLine = (line: string): void => void said.push(line);
   const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory, onLine });
-  // A warning, on standard output or, in later versions, on standard error.
+  // A mismatch is only a warning, printed to standard output or, in later versions, standard error.
   return !/CRC checksum/.test(`${text}\n${said.join('\n')}`);
 }
 
-/** Of the primary whose WAL is in this directory, as far as it was replayed. */
+/** Returns the primary's limits (`max_connections` and others) as of the last WAL replayed here. */
 export async function readLimits(dataDirectory: string, binDirectory: string): Promise<Limits> {
   const fields: Readonly<Record<string, string>> = await readControlFields(
     dataDirectory,

@@ -1,4 +1,4 @@
-/** Makes the roles and databases of the spec on a primary, and corrects what differs. */
+/** Creates and reconciles the roles and databases declared in the spec. Runs on the primary. */
 import { createHash } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import {
@@ -23,20 +23,20 @@ import { DATABASES_SEEN, EXTENSIONS_SEEN, quoteName, ROLES_SEEN } from './sql';
 export interface DeclaredObjects {
   readonly roles: readonly RoleSpec[];
   readonly databases: readonly DatabaseSpec[];
-  /** That pgswarm gives a role. */
+  /** Returns the password that pgswarm assigns to a role. */
   readonly passwordOf: (role: string) => string;
 }
 
 export interface DeclaredOutcome {
-  /** In PostgreSQL's words, with what was attempted; null: all is as declared. */
+  /** The first failed operation with PostgreSQL's error, or null if everything matches the spec. */
   readonly problem: string | null;
-  /** Roles to which a person has given another password. */
+  /** Roles whose password was changed by a user. */
   readonly passwordsChanged: readonly string[];
-  /** What was corrected. */
+  /** The statements that were applied. */
   readonly done: readonly string[];
 }
 
-/** Kept with the role: a digest of the verifier that pgswarm has made for it. */
+/** Role setting that stores a digest of the password verifier set by pgswarm. */
 const GIVEN = 'pgswarm.verifier';
 const DIGEST_DIGITS = 32;
 
@@ -58,7 +58,7 @@ export async function ensureDeclared(
     for (const role of roles) {
       const seen = found(rolesSeen, role);
       if (seen === undefined) continue;
-      // Heartbeats go on between the roles.
+      // Yield to the event loop so that heartbeats are not delayed.
       await setImmediate();
       await changes.makeTogether(rightsStatements(role, seen));
       const isTheirs = await ensurePassword(changes, seen, {
@@ -96,7 +96,8 @@ async function ensureExtensions(
   const connection = new LocalConnection({ ...address, database: database.name });
   try {
     const present = await ask<ExtensionSeen>(connection, EXTENSIONS_SEEN);
-    // Where their objects go, unless they say it themselves. Our own sessions see `pg_catalog` alone.
+    // Extensions that specify no schema should go into `public`. pgswarm's sessions normally search
+    // only `pg_catalog`.
     await ask(connection, 'set search_path = public');
     await changes.on(connection).makeEach(extensionStatements(database, present));
   } catch (error) {
@@ -106,7 +107,7 @@ async function ensureExtensions(
   }
 }
 
-/** Whether a verifier belongs to a password takes milliseconds to find out: each is asked once. */
+/** Caches verifier checks, each of which takes milliseconds. */
 const asked = new Map<string, { readonly password: string; readonly isOurs: boolean }>();
 
 function isOurs(verifier: string | null, password: string): boolean {
@@ -119,8 +120,9 @@ function isOurs(verifier: string | null, password: string): boolean {
 }
 
 /**
- * Whether a person has set another one, or none. What pgswarm has given under other keys, as before a
- * restore into another cluster, it gives anew.
+ * Sets the role's password, unless a user has changed or removed it, in which case it returns true.
+ * A password that pgswarm derived from different keys, for example before a restore into a
+ * different cluster, is replaced.
  */
 async function ensurePassword(
   changes: Changes,

@@ -1,6 +1,6 @@
 /**
- * What lies in a directory of WAL beyond a position, as pg_waldump reads it. A server that crashed
- * does not know itself where its WAL ends: it ends before the first record that is not valid.
+ * Uses pg_waldump to summarize the WAL after a given LSN. A crashed server has no record of where
+ * its WAL ends; the end is found by reading up to the first invalid record.
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,13 +17,13 @@ import { endOf } from './wal-record';
 import { dumpWal } from './waldump';
 
 export interface WalBeyond {
-  /** False when a part is not there any more: there was at least what is told here. */
+  /** False if some segments are missing, in which case the results are lower bounds. */
   readonly isWhole: boolean;
-  /** Ends of the stretches in which there is at least one record, in their order. */
+  /** The end of each WAL range that contains at least one record, in order. */
   readonly ends: readonly TimelineEnd[];
-  /** Committed transactions, those that were prepared before included. */
+  /** Number of committed transactions, including COMMIT PREPARED. */
   readonly commits: number;
-  /** Prepared ones: promised to their client, too. */
+  /** Number of prepared transactions, which were also promised to clients as durable. */
   readonly prepared: number;
   /** ISO 8601. */
   readonly firstCommitAt: string | null;
@@ -41,7 +41,7 @@ export interface WalSource {
   readonly segmentBytes: number;
   readonly binDirectory: string;
   readonly signal: AbortSignal;
-  /** To know whether there is a record one is enough. */
+  /** Record limit per range. Use 1 to test whether any record exists. */
   readonly recordsMax?: number;
 }
 
@@ -56,12 +56,12 @@ const NOTHING: WalBeyond = {
 
 /** rmgr: Heap  len (rec/tot):  59/  259, tx:  735, lsn: 0/01500110, prev …, desc: INSERT … */
 const RECORD = /^rmgr: (\w+)\s+len \(rec\/tot\):\s*\d+\/\s*(\d+), .*? lsn: ([0-9A-F]+\/[0-9A-F]+),/;
-/** The time zone is UTC: `programEnvironment` says so. */
+/** Timestamps are in UTC because `programEnvironment` sets TZ. */
 const COMMIT =
   /desc: COMMIT(?:_PREPARED)? (?:\d+: )?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?) UTC/;
 const PREPARE = /desc: PREPARE /;
 
-/** Reads every record of the stretches, one by one: there may be gigabytes of them. */
+/** Streams the records of the given ranges, which may amount to gigabytes. */
 export async function readWalBeyond(
   stretches: readonly Stretch[],
   source: WalSource,
@@ -85,7 +85,7 @@ export async function readWalBeyond(
   return beyond;
 }
 
-/** One line of pg_waldump's output, added to what was read before. */
+/** Adds one line of pg_waldump output to the summary. */
 export function withRecord(
   before: WalBeyond,
   line: string,
@@ -138,7 +138,7 @@ async function firstPageAddress(path: string): Promise<bigint> {
   }
 }
 
-/** Where reading can begin: older segments may have been removed by a checkpoint. */
+/** Returns the first readable LSN, or null. A checkpoint may have removed older segments. */
 function firstReadable(
   { fromLsn }: Stretch,
   [first]: readonly number[],
@@ -147,7 +147,7 @@ function firstReadable(
   const wanted = segmentAt(fromLsn, segmentBytes);
   if (first === wanted) return fromLsn;
   if (first !== undefined) return segmentStart(first, segmentBytes);
-  // The next record would have begun a new segment: there is none.
+  // If `fromLsn` is at a segment boundary, a missing segment just means that no record follows.
   return segmentStart(wanted, segmentBytes) === fromLsn ? fromLsn : null;
 }
 

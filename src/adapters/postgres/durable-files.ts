@@ -1,11 +1,10 @@
-/** Files that are whole or absent after a crash at any instant. */
+/** Crash-safe file writes that never leave a partial file under the final name. */
 import { open, readFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 /**
- * Writes a file under a temporary name, makes it durable and gives it its name (rename(2) is
- * atomic; the directory is synced so that the name is durable too). Nothing is written when the
- * file has this text already; the answer says whether it was.
+ * Writes and syncs a temporary file, renames it atomically (rename(2)), and syncs the directory to
+ * make the rename durable. Returns false without writing if the file already has this content.
  */
 export async function writeDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
   if ((await readText(path)) === text) return false;
@@ -22,7 +21,7 @@ export async function writeDurably(path: string, text: string, mode = 0o600): Pr
   return true;
 }
 
-/** Makes names that were added to, changed in or removed from a directory durable (fsync(2)). */
+/** Makes the creation, renaming or removal of directory entries durable (fsync(2)). */
 export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r');
   try {
@@ -32,7 +31,7 @@ export async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-/** The text of a file; null when there is none. */
+/** Returns the file's content, or null if it does not exist. */
 export async function readText(path: string): Promise<string | null> {
   try {
     return await readFile(path, 'utf8');

@@ -1,4 +1,4 @@
-/** PostgreSQL's words for what went wrong, as a reason and a sentence on which a human can act. */
+/** Maps PostgreSQL error messages to a reason code and a hint for the user. */
 import { messageOf, OperatingError } from '../../core/errors';
 import { type Problem } from '../../core/protocol';
 
@@ -8,7 +8,7 @@ interface KnownFailure {
   readonly advice: string;
 }
 
-/** The first that matches. Messages are English: programs run with `LC_ALL=C.UTF-8`. */
+/** The first match wins. Messages are in English because programs run with `LC_ALL=C.UTF-8`. */
 const KNOWN: readonly KnownFailure[] = [
   {
     pattern: /(^|; )directory "[^"]*" does not exist/,
@@ -130,10 +130,10 @@ const KNOWN: readonly KnownFailure[] = [
   },
 ];
 
-/** The superuser under whose name pgswarm works in every server. */
+/** Matches login failures of the superuser that pgswarm connects as. */
 const LOCKED_OUT = /role "postgres" (does not exist|is not permitted to log in)/;
 
-/** Why a server that runs does not let pgswarm in. */
+/** Explains why pgswarm cannot query a running server. */
 export function explainSilence(words: string): Problem {
   const advice = LOCKED_OUT.test(words)
     ? ' (pgswarm needs it: another superuser can say ALTER ROLE postgres LOGIN, or ALTER ROLE … RENAME TO postgres)'
@@ -143,13 +143,16 @@ export function explainSilence(words: string): Problem {
 }
 
 export interface Attempt {
-  /** What was tried, on what. */
+  /** The operation and its target, used as the message prefix. */
   readonly attempted: string;
-  /** Reason of a failure that is not in the table. */
+  /** Fallback reason code if no known failure matches. */
   readonly otherwise: string;
 }
 
-/** An error with a reason and advice; one that has them already, and an abort, stay as they are. */
+/**
+ * Adds a reason code and a hint to an error. Aborts and already classified errors are returned
+ * unchanged.
+ */
 export function explainFailure(error: unknown, { attempted, otherwise }: Attempt): unknown {
   if (error instanceof Error && error.name === 'AbortError') return error;
   if (error instanceof OperatingError && error.code !== 'ProgramFailed') return error;

@@ -1,8 +1,8 @@
 /**
- * What a standby says of the oldest rows that its queries need, said for one that does not connect. A
- * physical slot keeps the last word of `hot_standby_feedback` (`xmin`), no SQL function changes it,
- * and a copy of the slot has it too. The slot's own protocol does: the slot stays where it is, with
- * all of its WAL, whatever breaks off meanwhile (manual: "Streaming Replication Protocol").
+ * Clears a physical slot's `xmin` on behalf of a disconnected standby. The slot retains the last
+ * `hot_standby_feedback` value; no SQL function can reset it, and copying the slot preserves it.
+ * Sending feedback over the replication protocol does reset it, and leaves the slot's position and
+ * retained WAL intact even if interrupted (manual: "Streaming Replication Protocol").
  */
 import { Client, type Connection } from 'pg';
 import { COLUMN_TYPES } from './column-types';
@@ -10,10 +10,10 @@ import { type LocalAddress } from './local-connection';
 
 const TIMEOUT_MS = 5000;
 const REPLY_TIME_AT = 1;
-/** Microseconds from 1970 to 2000, when PostgreSQL's time begins. */
+/** Microseconds from the Unix epoch (1970) to the PostgreSQL epoch (2000). */
 const EPOCH_US = 946_684_800_000_000n;
 
-/** Hot standby feedback without a transaction: no row is needed. */
+/** Builds a hot standby feedback message with no xmin, meaning that no rows need to be retained. */
 function needsNothing(nowMs: number): Buffer {
   const message = Buffer.alloc(25);
   message.write('h', 'latin1');
@@ -21,7 +21,7 @@ function needsNothing(nowMs: number): Buffer {
   return message;
 }
 
-/** The slots must be inactive; each is in use for a moment. */
+/** The slots must be inactive. Each is acquired briefly. */
 export async function releaseRows(address: LocalAddress, slots: readonly string[]): Promise<void> {
   const client = new Client({
     host: address.socketDirectory,
@@ -38,14 +38,14 @@ export async function releaseRows(address: LocalAddress, slots: readonly string[
     await client.connect();
     for (const slot of slots) await release(client, slot);
   } finally {
-    // Nobody waits for the goodbye.
+    // Do not wait for the connection to close.
     void client.end().catch(() => undefined);
   }
 }
 
 async function release(client: Client, slot: string): Promise<void> {
   const { rows } = await client.query<{ xlogpos: string }>('IDENTIFY_SYSTEM');
-  // Missing from the types.
+  // pg's type definitions omit the COPY methods of the connection.
   const { connection } = client as Client & { readonly connection: Copying };
   const begun = (): void => {
     connection.sendCopyFromChunk(needsNothing(Date.now()));
@@ -53,7 +53,7 @@ async function release(client: Client, slot: string): Promise<void> {
   };
   connection.once('replicationStart', begun);
   try {
-    // From the end of the WAL on, so that there is hardly any to be sent.
+    // Start at the end of the WAL so that the server has almost nothing to send.
     await client.query(`START_REPLICATION SLOT ${slot} PHYSICAL ${rows[0]?.xlogpos ?? '0/0'}`);
   } finally {
     connection.off('replicationStart', begun);

@@ -1,7 +1,8 @@
 /**
- * The last checkpoint of a primary that is being stopped, read from pg_control every few milliseconds: running
- * pg_controldata would take longer than all the rest of the stop. The places are those of `ControlFileData`
- * (PostgreSQL's source, catalog/pg_control.h), which are the same in the versions named here.
+ * Reads the shutdown checkpoint of a stopping primary directly from pg_control. It is polled every
+ * few milliseconds, and running pg_controldata would take longer than the rest of the shutdown. The
+ * offsets come from `ControlFileData` (catalog/pg_control.h) and are identical in the listed
+ * versions.
  */
 import { open } from 'node:fs/promises';
 import { endianness } from 'node:os';
@@ -14,12 +15,12 @@ import { recordEnd } from './wal-record';
 const VERSIONS = [1300, 1700, 1800];
 const AT = { systemIdentifier: 0, version: 8, state: 16, checkpoint: 32, redo: 40, timeline: 48 };
 const BYTES = 52;
-/** DB_SHUTDOWNED: a primary that was stopped in order. */
+/** DB_SHUTDOWNED, the state of a cleanly stopped primary. */
 const SHUT_DOWN = 1;
 
 /**
- * null: it has not been written yet. Throws where the file has other places, or the WAL is not there: then
- * only pg_controldata can tell, once PostgreSQL has ended.
+ * Returns null until the shutdown checkpoint is written. Throws if the file layout is unknown or
+ * the WAL is missing; the caller must then use pg_controldata after PostgreSQL exits.
  */
 export async function readLastCheckpoint(
   dataDirectory: string,
@@ -45,7 +46,7 @@ export async function readLastCheckpoint(
   };
 }
 
-/** Twice the same: PostgreSQL was not writing it just then. */
+/** Reads until two consecutive results match, to avoid a torn read during a concurrent write. */
 async function readStart(path: string): Promise<Buffer> {
   const file = await open(path);
   try {

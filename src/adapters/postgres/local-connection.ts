@@ -1,4 +1,4 @@
-/** One connection to the local server, over its Unix socket, as its superuser (peer). */
+/** A superuser connection to the local server over its Unix socket, with peer authentication. */
 import { Socket } from 'node:net';
 import { Client } from 'pg';
 import { answerWithin } from '../time-limit';
@@ -8,20 +8,20 @@ import { enter, enterInto, type Entrance } from './session';
 export interface LocalAddress {
   readonly socketDirectory: string;
   readonly port: number;
-  /** Unless told `postgres`, or another one where that is closed. */
+  /** Defaults to `postgres`, or to a different database if `postgres` is unavailable. */
   readonly database?: string;
 }
 
 const CONNECT_MAX_MS = 60_000;
-/** The socket is our own, so that it can be closed without waiting for a server that hangs. */
+/** Keeps the socket so that it can be destroyed without waiting for a hung server. */
 interface Session {
   readonly client: Client;
   readonly socket: Socket;
-  /** The client takes one statement at a time. */
+  /** Resolves when the last queued statement finishes. The client runs one statement at a time. */
   idle: Promise<unknown>;
 }
 
-/** Opens on first use and again after it broke. Statements wait for each other. */
+/** Connects on first use and reconnects after a failure. Statements are serialized. */
 export class LocalConnection {
   readonly #address: LocalAddress;
   #session: Session | null = null;
@@ -32,8 +32,9 @@ export class LocalConnection {
   }
 
   /**
-   * Rows of one statement. After an error of the connection itself the next use opens another, which may
-   * take as long as the statement. One with a name is parsed and planned once for each connection.
+   * Runs one statement and returns its rows. After a connection error, the next call reconnects,
+   * which can take up to another `timeoutMs`. A statement with a `name` is prepared once per
+   * connection.
    */
   async query<Row extends object>(
     text: string,
@@ -43,9 +44,9 @@ export class LocalConnection {
     const before = session.idle;
     const dueMs = performance.now() + options.timeoutMs;
     const ask = async (): Promise<readonly Row[]> => {
-      // Who waits for another's statement for so long has no answer either.
+      // Time spent waiting for earlier statements counts toward the timeout.
       await answerWithin(options.timeoutMs, before, () => new Error('an earlier statement hangs'));
-      // Documented for `query` as for the client, but missing from the types.
+      // pg supports `query_timeout` per query, but its type definitions omit it.
       const timeout = { query_timeout: Math.max(1, dueMs - performance.now()) };
       const values = [...(options.values ?? [])];
       const name = options.name === undefined ? {} : { name: options.name };
@@ -98,7 +99,8 @@ export class LocalConnection {
       types: COLUMN_TYPES,
     });
     const session: Session = { client, socket, idle: Promise.resolve() };
-    // Without a listener the end of an idle connection, as by a stop, would end the process.
+    // Without a listener, losing an idle connection (at shutdown, for example) would crash the
+    // process.
     client.on('error', () => this.#drop(session));
     try {
       await client.connect();
@@ -115,7 +117,7 @@ export class LocalConnection {
   }
 }
 
-/** Anything but the server's answer to a statement; class 57P is a server that shuts down. */
+/** True for errors without a SQLSTATE, and for 57P codes, which indicate a server shutdown. */
 function isConnectionError(error: unknown): boolean {
   const code = (error as { code?: unknown } | null)?.code;
   return typeof code !== 'string' || !/^[0-9A-Z]{5}$/.test(code) || code.startsWith('57P');

@@ -1,16 +1,16 @@
-/** Lines of PostgreSQL's log, as `LOG_LINE_PREFIX` in core/postgres/settings.ts lays them out. */
+/** Parses PostgreSQL log lines formatted by `LOG_LINE_PREFIX` (core/postgres/settings.ts). */
 
 export type Severity = 'debug' | 'info' | 'warn' | 'error';
 
 export interface LogEntry {
   readonly severity: Severity;
-  /** PostgreSQL's own word: `LOG`, `ERROR`, `FATAL`, … */
+  /** PostgreSQL's severity level: `LOG`, `ERROR`, `FATAL`, … */
   readonly level: string;
   readonly message: string;
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** One line of standard error: a message, a further part of one, or more text of the last part. */
+/** A line of standard error: a new message, a part such as DETAIL, or a continuation line. */
 export type LogLine =
   | { readonly kind: 'message'; readonly pid: string | null; readonly entry: LogEntry }
   | {
@@ -27,7 +27,10 @@ const EARLY_PREFIX = /^(?:[\d-]+ [\d:.]+ \S+ \[(\d+)\] |postgres: )?/;
 const PART = /^(DETAIL|HINT|QUERY|CONTEXT|LOCATION|STATEMENT): {1,2}(.*)$/s;
 const MESSAGE = /^([A-Z]+[1-5]?): {1,2}(.*)$/s;
 
-/** Manual: "Message Severity Levels". A client's error is not the server's: it is only noted. */
+/**
+ * Manual: "Message Severity Levels". ERROR and FATAL map to warnings because a client's error is
+ * not a server failure.
+ */
 const SEVERITIES: Readonly<Record<string, Severity>> = {
   LOG: 'info',
   INFO: 'info',

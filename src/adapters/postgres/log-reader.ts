@@ -3,7 +3,10 @@ import { createInterface } from 'node:readline';
 import { type Readable } from 'node:stream';
 import { parseLogLine, type LogEntry, type LogLine } from './log-line';
 
-/** DETAIL and HINT are written together with their message: later than this none comes. */
+/**
+ * How long to wait for parts such as DETAIL and HINT, which are written together with their
+ * message.
+ */
 const PARTS_WAIT_MS = 20;
 /** A statement may be megabytes long. */
 const TEXT_LENGTH_MAX = 8000;
@@ -11,8 +14,8 @@ const TEXT_LENGTH_MAX = 8000;
 type MutableEntry = { -readonly [K in keyof LogEntry]: LogEntry[K] };
 
 /**
- * Calls back with each message, its DETAIL, HINT, CONTEXT and STATEMENT as fields. Lines of other
- * processes between those of one message end it: PostgreSQL writes them in one piece.
+ * Emits each message with its DETAIL, HINT, CONTEXT and STATEMENT as fields. PostgreSQL writes a
+ * message in one piece, so a line from a different process ends the current message.
  */
 export class LogReader {
   readonly #onEntry: (entry: LogEntry) => void;
@@ -23,7 +26,9 @@ export class LogReader {
   #part: string | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  /** `onMessage` gets it at once, without the parts that follow. */
+  /**
+   * `onMessage` is called immediately with the first line, and `onEntry` with the complete message.
+   */
   constructor(
     onEntry: (entry: LogEntry) => void,
     onMessage: (entry: LogEntry) => void = () => undefined,
@@ -46,7 +51,7 @@ export class LogReader {
     this.#timer ??= setTimeout(() => this.flush(), PARTS_WAIT_MS);
   }
 
-  /** Hands over the message that is being joined. */
+  /** Emits the pending message, if any. */
   flush(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;

@@ -1,4 +1,4 @@
-/** Gives the logins of `pgswarm password` their passwords, on a primary. */
+/** Sets the passwords of the logins managed by `pgswarm password`. Runs on the primary. */
 import { loginChange, loginName, type Logins } from '../../core/postgres/logins';
 import { type RoleSeen } from '../../core/postgres/declared';
 import { messageOf } from '../../core/errors';
@@ -8,7 +8,7 @@ import { ROLES_SEEN } from './sql';
 
 export interface LoginsOutcome {
   readonly problem: string | null;
-  /** Roles whose login has another password than pgswarm has given it. */
+  /** Roles whose login password differs from the one pgswarm set. */
   readonly passwordsChanged: readonly string[];
 }
 
@@ -44,7 +44,7 @@ export async function ensureLogins(
       }
     }
   } catch (error) {
-    // Closing the connection takes back what was begun.
+    // Closing the connection rolls back any open transaction.
     problem ??= `changing a login: ${messageOf(error)}`;
   } finally {
     connection.close();

@@ -1,4 +1,4 @@
-/** The two ways to fill an empty directory with a database cluster: make one, or copy one. */
+/** Populates an empty data directory, using either initdb or pg_basebackup. */
 import { dirname } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { renderProgramConnection, type Machine } from '../../core/postgres/settings';
@@ -9,7 +9,7 @@ import { explainFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
 import { isInVolume, mapTablespaces } from './tablespaces';
 
-/** The built-in provider (17 and later) sorts the same whatever the machine's C library says. */
+/** The builtin locale provider's sort order does not depend on the C library. */
 const BUILTIN_LOCALE_SINCE = 17;
 
 export interface FillOptions {
@@ -41,8 +41,8 @@ export async function initialiseDirectory(options: FillOptions): Promise<void> {
 }
 
 /**
- * Manual: "pg_basebackup". The result is durable: it syncs what it has written. `tablespaces` are the
- * places of the upstream's; the copy has those of the data volume within itself.
+ * Clones the upstream with pg_basebackup, which syncs the result to disk. `tablespaces` lists the
+ * upstream's tablespace locations. Those in the data volume are stored inside the new directory.
  */
 export async function cloneDirectory(
   from: Upstream,
@@ -83,7 +83,7 @@ export async function cloneDirectory(
   }
 }
 
-/** Major version of PostgreSQL's programs; throws when they are not there. */
+/** Returns the major version of the PostgreSQL binaries. Throws if they are missing. */
 export async function majorVersion(binDirectory: string): Promise<number> {
   try {
     const output = await runProgram('postgres', ['--version'], { binDirectory });

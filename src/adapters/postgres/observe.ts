@@ -1,4 +1,4 @@
-/** What the running server says of itself. */
+/** Queries the state of the running server. */
 import { statfs } from 'node:fs/promises';
 import {
   type Connections,
@@ -15,24 +15,24 @@ const TIMEOUT_MS = 2000;
 
 export type RunningReport = PrimaryReport | StandbyReport;
 
-/** What changes rarely and costs more to ask. */
+/** State that changes rarely and is more expensive to query. */
 export interface RareFacts {
   readonly pendingRestart: readonly string[];
-  /** Room in the file system that holds the data directory. */
+  /** Free space on the file system that holds the data directory. */
   readonly freeBytes?: number;
   readonly connections?: Connections;
-  /** Physical slots with a name of ours. */
+  /** Physical slots with the `pgswarm_` prefix. */
   readonly slots: readonly SlotSeen[];
   readonly logicalSlots: readonly LogicalSlotReport[];
-  /** The process that copies the primary's logical slots, as long as a copy is not complete. */
+  /** PID of the slot sync worker, set only while a slot's initial synchronization is incomplete. */
   readonly slotCopier?: number | null;
-  /** PostgreSQL is to copy them, and has no process that does. */
+  /** Slot synchronization is enabled, but no slot sync worker is running. */
   readonly lacksSlotCopier?: boolean;
-  /** The database of the spec is there, and the role that owns it; absent: it is not known which. */
+  /** Whether the spec's database and owner role exist. Absent if their names are not known. */
   readonly isProvided?: boolean;
 }
 
-/** What a cluster is made with. */
+/** The initial database and owner role of a cluster. */
 export interface Provision {
   readonly database: string;
   readonly owner: string;
@@ -41,13 +41,13 @@ export interface Provision {
 export interface SlotSeen {
   readonly name: string;
   readonly active: boolean;
-  /** Its WAL was removed (`max_slot_wal_keep_size`): it is of no use any more. */
+  /** The slot is unusable because its WAL was removed (`max_slot_wal_keep_size`). */
   readonly lost: boolean;
-  /** Oldest WAL that it keeps; null when it keeps none. */
+  /** The oldest LSN that the slot retains, or null if it retains no WAL. */
   readonly restartLsn: Lsn | null;
-  /** Nobody needs the old rows that it keeps VACUUM from removing. */
+  /** The slot prevents VACUUM from removing rows that are no longer needed. */
   readonly keepsRows: boolean;
-  /** Nobody uses it, and rows are kept by what its standby has last said. */
+  /** The slot is inactive and still has an `xmin` from its standby's last feedback. */
   readonly hasRows?: boolean;
 }
 
@@ -67,7 +67,7 @@ interface ObservedRow {
   readonly standbys: readonly StreamingStandby[];
 }
 
-/** One statement, one moment: no field is from another time than its neighbour. */
+/** Uses a single statement so that all fields describe the same moment. */
 export async function observeServer(
   connection: LocalConnection,
   pendingRestart: readonly string[],
@@ -93,7 +93,10 @@ export async function observeServer(
   };
 }
 
-/** PostgreSQL shows what would count if this standby were primary: no commit waits for a standby of it. */
+/**
+ * Commits never wait for a cascading standby, although PostgreSQL reports the state it would have
+ * if this server were the primary.
+ */
 const uncounted = (standby: StreamingStandby): StreamingStandby => ({
   ...standby,
   syncState: 'async',

@@ -1,4 +1,4 @@
-/** The pages of WAL in a data directory: read one by one, and cleared where they are not its own. */
+/** Reads WAL pages in a data directory and clears stale pages left by earlier timelines. */
 import { open, readdir, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nameOfSegment, parseSegment, type Segment } from '../../core/archive/wal-files';
@@ -29,9 +29,9 @@ export interface WalPart {
 }
 
 /**
- * Clears what is left over of other timelines in the segments of those that came after them. What it
- * clears no server has ever written under that name; it may be cut short, and is then done again.
- * Returns the names of the segments that were changed.
+ * Clears pages of earlier timelines that remain in segments recycled into a later timeline. No
+ * server wrote those pages under the segment's current name. Safe to repeat after an interruption.
+ * Returns the names of the changed segments.
  */
 export async function clearLeftOvers(wal: WalDirectory): Promise<readonly string[]> {
   const cleared: string[] = [];
@@ -48,7 +48,10 @@ export async function clearLeftOvers(wal: WalDirectory): Promise<readonly string
   return cleared;
 }
 
-/** The last page that is the timeline's own, before a position if one is given; null without one. */
+/**
+ * Returns the last page that belongs to the timeline and starts before `beforeLsn` (if given), or
+ * null if there is none.
+ */
 export async function lastPage(
   wal: WalDirectory,
   timeline: number,
@@ -76,7 +79,10 @@ export async function lastPage(
   return null;
 }
 
-/** Durable when this returns. The pages behind that one are not the timeline's own anyway. */
+/**
+ * Durably zeroes from `offset` to the end of its page. Later pages do not belong to the timeline
+ * anyway.
+ */
 export async function clearFrom(
   wal: WalDirectory,
   segment: Segment,
@@ -93,16 +99,16 @@ export async function clearFrom(
 const startOf = ({ number }: Segment, segmentBytes: number): bigint =>
   BigInt(number) * BigInt(segmentBytes);
 
-/** How many of the first `pages` begin before a position in the segment. */
+/** Counts how many of the first `pages` pages start before the offset `bytes`. */
 const pagesBefore = (bytes: bigint, pages: number): number =>
   Math.min(pages, Number((bytes + BigInt(PAGE_BYTES) - 1n) / BigInt(PAGE_BYTES)));
 
-/** Oldest first; those of one timeline beside each other. */
+/** Lists the segments, sorted by timeline and then by position. */
 async function segmentsIn({ path, segmentBytes }: WalDirectory): Promise<readonly Segment[]> {
   return (await readdir(path)).toSorted().flatMap((name) => parseSegment(name, segmentBytes) ?? []);
 }
 
-/** Where a timeline begins; null when its history is not here, or when it is the first. */
+/** Returns a timeline's start LSN, or null for timeline 1 or if its history file is missing. */
 async function beginningOf({ path }: WalDirectory, timeline: number): Promise<Lsn | null> {
   const text = await readText(join(path, historyFile(timeline)));
   return text === null ? null : (parseTimelineHistory(text).at(-1)?.endLsn ?? null);
@@ -121,7 +127,7 @@ async function clearSegment(wal: WalDirectory, segment: Segment, sinceLsn: Lsn):
     await file.sync();
     return false;
   });
-  // PostgreSQL makes a new one when it needs it.
+  // PostgreSQL recreates the segment when needed.
   if (isWhollyLeftOver === true) await rm(join(wal.path, name));
   return isWhollyLeftOver !== null;
 }
@@ -130,7 +136,10 @@ interface Place extends WalDirectory {
   readonly sinceLsn: Lsn;
 }
 
-/** WAL is written from the beginning on: what is the timeline's own comes first, without a hole. */
+/**
+ * Uses binary search: WAL is written sequentially, so the timeline's pages form a prefix of the
+ * segment.
+ */
 async function countOwnPages(file: FileHandle, segment: Segment, place: Place): Promise<number> {
   const all = place.segmentBytes / PAGE_BYTES;
   const last = { ...place, offset: place.segmentBytes - PAGE_BYTES };

@@ -1,6 +1,6 @@
 /**
- * One run of the postmaster, as a direct child: no pg_ctl, whose waits poll every 100 ms. Signals
- * and their meaning: manual, "Shutting Down the Server".
+ * Runs the postmaster as a direct child process. pg_ctl is avoided because it polls only every 100
+ * ms. For the signals, see "Shutting Down the Server" in the manual.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
@@ -15,9 +15,9 @@ export interface PostmasterOptions {
   readonly directory: string;
   readonly binDirectory: string;
   readonly onLog: (entry: LogEntry) => void;
-  /** The same at once, without DETAIL and what else may follow. Absent: nobody is in such a hurry. */
+  /** Like `onLog`, but called immediately, without waiting for DETAIL and other parts. */
   readonly onMessage?: (entry: LogEntry) => void;
-  /** It gets the processor time that nobody else wants. */
+  /** Run at the lowest CPU priority. */
   readonly isNice?: boolean;
 }
 
@@ -26,20 +26,20 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A start is looked for this often: fast at first, then ever more rarely, as in crash recovery. */
+/** Readiness polling starts fast and backs off during a long startup, such as crash recovery. */
 const READY_POLL_MS = 3;
 const READY_POLL_MAX_MS = 100;
 const READY_POLL_GROWTH = 1.02;
 /** Line of `postmaster.pid` that holds the status (utils/pidfile.h, `LOCK_FILE_LINE_PM_STATUS`). */
 const STATUS_LINE = 8;
 
-/** Said at level LOG, once (xlogrecovery.c, `CheckRecoveryConsistency`). */
+/** Logged once at level LOG (xlogrecovery.c, `CheckRecoveryConsistency`). */
 const CONSISTENT = /^consistent recovery state reached/;
 
 export class Postmaster {
   readonly #child: ChildProcess;
   readonly #directory: string;
-  /** Resolves when it has exited and every process of it is gone. */
+  /** Resolves when the postmaster and all its child processes have exited. */
   readonly exited: Promise<Exit>;
   #exit: Exit | null = null;
   #isConsistent = false;
@@ -50,9 +50,9 @@ export class Postmaster {
     const path = programPath(binDirectory, 'postgres');
     const [program, ...rest] = isNice ? niced(path) : [path];
     this.#child = spawn(program, [...rest, '-D', directory], {
-      // From its first moment on it is found there, as all of its processes are.
+      // Processes are identified by working directory, so set it before PostgreSQL does.
       cwd: directory,
-      // A terminal's Ctrl-C reaches the instance manager alone, which then stops PostgreSQL itself.
+      // Ctrl-C must reach only the instance manager, which then shuts down PostgreSQL.
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
       env: programEnvironment(),
@@ -75,14 +75,15 @@ export class Postmaster {
   }
 
   /**
-   * `ready` when connections are accepted, `warm` when it is consistent and will accept none (a standby
-   * with `hot_standby = off`); null when it has exited before.
+   * Waits for startup. Returns `ready` once connections are accepted, `warm` once a standby with
+   * `hot_standby = off` is consistent, or null if the postmaster exits first.
    */
   async ready(isStandby = true): Promise<'ready' | 'warm' | null> {
     for (let pollMs = READY_POLL_MS; !this.hasExited;) {
       const status = await this.#status();
       if (status === 'ready') return 'ready';
-      // It says so before it is consistent; so does a recovery that ends by itself.
+      // The status is also `standby` before consistency, and during a recovery that will end
+      // automatically.
       if (isStandby && status === 'standby' && this.#isConsistent) return 'warm';
       await sleep(pollMs);
       pollMs = Math.min(pollMs * READY_POLL_GROWTH, READY_POLL_MAX_MS);
@@ -90,16 +91,16 @@ export class Postmaster {
     return null;
   }
 
-  /** Makes it read its configuration again; one that has just been started, once it can. */
+  /** Reloads the configuration, waiting first if the postmaster has only just started. */
   async reload(): Promise<void> {
-    // Until it has written its lock file it has no handler, and SIGHUP would end it.
+    // Until the lock file is written, there may be no SIGHUP handler and the signal would be fatal.
     while (!this.hasExited && (await this.#lockFile())[0] !== String(this.#child.pid)) {
       await sleep(READY_POLL_MS);
     }
     this.signal('SIGHUP');
   }
 
-  /** False when it still runs after this time. */
+  /** Returns false if the postmaster is still running after the timeout. */
   async exitsWithin(milliseconds: number): Promise<boolean> {
     const timer = new AbortController();
     const late = sleep(milliseconds, false, { signal: timer.signal }).catch(() => false);
@@ -108,7 +109,7 @@ export class Postmaster {
     return hasExited;
   }
 
-  /** Kills every process; nothing can be acknowledged after this has returned. */
+  /** Kills all server processes. No commit can be acknowledged after this resolves. */
   async kill(): Promise<void> {
     await killProcessesIn(this.#directory);
     await this.exited;
@@ -119,7 +120,7 @@ export class Postmaster {
     return lines[0] === String(this.#child.pid) ? (lines[STATUS_LINE - 1]?.trim() ?? null) : null;
   }
 
-  /** Lines of `postmaster.pid`; one of another process may be left over. */
+  /** Returns the lines of `postmaster.pid`, which may be left over from a previous process. */
   async #lockFile(): Promise<readonly string[]> {
     const path = join(this.#directory, 'postmaster.pid');
     return (await readFile(path, 'utf8').catch(() => '')).split('\n');
@@ -130,7 +131,7 @@ export class Postmaster {
       this.#child.on('error', () => resolve({ code: null, signal: null }));
       this.#child.on('exit', (code, signal) => resolve({ code, signal }));
     });
-    // After an orderly stop no process is left; after anything else backends may still work.
+    // Backends can outlive the postmaster unless it shut down cleanly.
     if (exit.code !== 0) await killProcessesIn(this.#directory);
     reader.flush();
     this.#exit = exit;

@@ -1,8 +1,8 @@
 /**
- * Every process of one PostgreSQL. Neither parentage nor the process group finds them all: backends
- * outlive a killed postmaster as orphans, and each makes itself the leader of a session of its own
- * (miscinit.c, `InitPostmasterChild`). But all of them, and what they start, work in the data
- * directory (postmaster.c, `ChangeToDataDir`).
+ * Finds and kills all processes of one PostgreSQL server. Neither the parent PID nor the process
+ * group identifies them: backends outlive a killed postmaster as orphans, and each starts its own
+ * session (miscinit.c, `InitPostmasterChild`). However, they and their children all have the data
+ * directory as their working directory (postmaster.c, `ChangeToDataDir`).
  */
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -12,27 +12,33 @@ const ROUND_MS = 2;
 /** A process in uninterruptible sleep (a hung disk) dies only when its system call returns. */
 const ROUND_MAX_MS = 500;
 const ROUND_GROWTH = 1.1;
-/** `/proc/<pid>/stat` behind the name, which may hold anything: state, parent, group, session, terminal. */
+/**
+ * Index among the fields of `/proc/<pid>/stat` that follow the command name, which may contain any
+ * character: state, parent, group, session, terminal.
+ */
 const TERMINAL_FIELD = 4;
 const NO_TERMINAL = '0';
 
-/** As PostgreSQL names it, behind the name of the cluster if there is one (ps_status.c). */
+/** The process title, with an optional `cluster_name` prefix (ps_status.c). */
 const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
 
-/** Process ids of all processes that belong to the PostgreSQL in this data directory. */
+/** Returns the PIDs of the server running in this data directory. */
 export function processesIn(dataDirectory: string): readonly number[] {
   const path = realPath(dataDirectory);
   return path === null ? [] : [...workersIn(path)];
 }
 
-/** Those that stream WAL from an upstream; PostgreSQL has one at a time. */
+/** Returns the PIDs of WAL receivers. PostgreSQL runs at most one at a time. */
 export function walreceiversIn(dataDirectory: string): readonly number[] {
   return processesIn(dataDirectory).filter((pid) =>
     WALRECEIVER.test(textOf(`/proc/${String(pid)}/cmdline`) ?? ''),
   );
 }
 
-/** One by one: who is killed at once does not compete with the search for the others. */
+/**
+ * Yields lazily, so that each process can be killed immediately and stops competing with the scan
+ * for CPU.
+ */
 function* workersIn(path: string): Generator<number> {
   for (const name of readdirSync('/proc')) {
     const pid = /^\d+$/.test(name) ? Number(name) : process.pid;
@@ -41,15 +47,16 @@ function* workersIn(path: string): Generator<number> {
 }
 
 /**
- * Kills them all and returns when the last one is gone. The postmaster goes first, so that it
- * starts no more of them; round after round, because one may just have been forked. The first round
- * is over when this function has handed back its promise.
+ * Kills all processes and resolves when none remain. The postmaster is killed first so that it
+ * cannot fork more. The scan repeats to catch processes that were just forked. The first scan
+ * completes synchronously, before the promise is returned.
  */
 export async function killProcessesIn(dataDirectory: string): Promise<void> {
   const path = realPath(dataDirectory);
   if (path === null) return;
   killPostmaster(path);
-  // Without a bound: while one is left it may acknowledge, and nothing else must be believed.
+  // No timeout: a surviving process could acknowledge commits, so the server must not be reported
+  // as stopped.
   for (let roundMs = ROUND_MS; ; roundMs = Math.min(roundMs * ROUND_GROWTH, ROUND_MAX_MS)) {
     let found = 0;
     for (const pid of workersIn(path)) {
@@ -61,15 +68,15 @@ export async function killProcessesIn(dataDirectory: string): Promise<void> {
   }
 }
 
-/** The number in its lock file may be that of any other process by now. */
+/** Verifies the PID from the lock file first, because it may have been reused. */
 function killPostmaster(path: string): void {
   const pid = Number.parseInt(textOf(join(path, 'postmaster.pid')) ?? '', 10);
   if (pid > 0 && pid !== process.pid && worksIn(pid, path)) kill(pid);
 }
 
 /**
- * Asked right before the signal: a process id is not given to another process within microseconds.
- * A person's shell in the directory is spared.
+ * Call immediately before signalling, so that the PID has no time to be reused. A user's
+ * interactive shell in the data directory is excluded.
  */
 function worksIn(pid: number, path: string): boolean {
   const entry = `/proc/${String(pid)}`;
@@ -77,7 +84,7 @@ function worksIn(pid: number, path: string): boolean {
   return !hasTerminal(entry) || isPostgres(entry);
 }
 
-/** PostgreSQL is started without one, and so is everything that it starts. */
+/** pgswarm starts PostgreSQL without a controlling terminal, so its children have none either. */
 function hasTerminal(entry: string): boolean {
   const stat = textOf(`${entry}/stat`);
   if (stat === null) return false;
@@ -85,7 +92,7 @@ function hasTerminal(entry: string): boolean {
   return fields[TERMINAL_FIELD] !== NO_TERMINAL;
 }
 
-/** Somebody may have started the server, or its single-user mode, by hand. */
+/** A user may have started the server, or single-user mode, from a terminal. */
 function isPostgres(entry: string): boolean {
   return basename(targetOf(`${entry}/exe`) ?? '').startsWith('postgres');
 }
@@ -98,7 +105,7 @@ function realPath(path: string): string | null {
   }
 }
 
-/** Null when the process is gone, a zombie, or somebody else's. */
+/** Returns null if the process has exited, is a zombie, or belongs to a different user. */
 function targetOf(link: string): string | null {
   try {
     return readlinkSync(link);
@@ -119,6 +126,6 @@ function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // Gone already.
+    // The process has already exited.
   }
 }

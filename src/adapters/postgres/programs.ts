@@ -4,19 +4,21 @@ import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
 
 export interface ProgramOptions {
-  /** Directory of PostgreSQL's programs; empty: found in PATH. */
+  /** Directory of the PostgreSQL binaries. If empty, PATH is searched. */
   readonly binDirectory: string;
-  /** It gets the processor time that nobody else wants. */
+  /** Run at the lowest CPU priority. */
   readonly isNice?: boolean;
-  /** Ends the program and what it has started. */
+  /** Aborting kills the program and its child processes. */
   readonly signal?: AbortSignal;
-  /** On top of the environment that every program has. */
+  /** Environment variables added to `programEnvironment()`. */
   readonly variables?: Readonly<Record<string, string>>;
-  /** Called with each line of standard error; progress ends with a carriage return. */
+  /**
+   * Called for each line of standard error, including progress lines that end in a carriage return.
+   */
   readonly onLine?: (line: string) => void;
 }
 
-/** More of a failed program's output helps nobody. */
+/** Maximum number of output lines in an error message. */
 const LINES_KEPT = 20;
 /** A long statement that is quoted after an error must not displace the error and its hint. */
 const DIAGNOSIS = /\bERROR: |^HINT: /;
@@ -24,13 +26,13 @@ const DIAGNOSIS = /\bERROR: |^HINT: /;
 export const programPath = (binDirectory: string, name: string): string =>
   binDirectory === '' ? name : join(binDirectory, name);
 
-/** Manual page nice(1): it becomes the program, so that signals and exit codes are the program's own. */
+/** nice(1) execs the program, so signals and exit codes are unaffected. */
 export const niced = (program: string): readonly [string, ...string[]] => [
   ...(['nice', '-n', '19'] as const),
   program,
 ];
 
-/** Messages in English, so that they can be understood; nothing inherited that libpq would read. */
+/** Forces English messages so that they can be parsed, and drops inherited libpq variables. */
 export function programEnvironment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(PG[A-Z]|LC_|LANG)/.test(name),
@@ -38,7 +40,7 @@ export function programEnvironment(): NodeJS.ProcessEnv {
   return { ...Object.fromEntries(inherited), LC_ALL: 'C.UTF-8', TZ: 'UTC' };
 }
 
-/** Standard output of a program that ended well; throws `ProgramFailed` with its last words. */
+/** Returns standard output. On failure, throws `ProgramFailed` with the last lines of output. */
 export async function runProgram(
   name: string,
   programArguments: readonly string[],
@@ -51,12 +53,12 @@ export async function runProgram(
     env: { ...programEnvironment(), ...options.variables },
     detached: true,
   });
-  // The whole group: pg_basebackup streams WAL, and initdb runs postgres, in processes of their own.
+  // Kill the process group, because pg_basebackup forks a WAL streamer and initdb runs postgres.
   const end = (): void => {
     try {
       if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
     } catch (error) {
-      // It has just ended by itself.
+      // ESRCH means that the processes have already exited.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
     }
   };
@@ -72,7 +74,7 @@ export async function runProgram(
     const oldest = lines.findIndex((each, at) => at >= LINES_KEPT / 2 || !DIAGNOSIS.test(each));
     lines.splice(oldest, 1);
   };
-  // PostgreSQL's programs write a line in pieces, each of which may come alone.
+  // A line can arrive in several chunks.
   let begun = '';
   child.stderr.setEncoding('utf8').on('data', (part: string) => {
     const heard = `${begun}${part}`.split(/[\r\n]/);
@@ -87,7 +89,7 @@ export async function runProgram(
   options.signal?.throwIfAborted();
   const text = Buffer.concat(output).toString('utf8');
   if (status !== 0) {
-    // pg_amcheck says what it has found on standard output.
+    // pg_amcheck reports its findings on standard output.
     const said = lines.length > 0 ? lines : text.trimEnd().split('\n').slice(-LINES_KEPT);
     throw new OperatingError('transient', 'ProgramFailed', said.join('\n') || `${name}: ${status}`);
   }

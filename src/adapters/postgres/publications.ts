@@ -1,4 +1,4 @@
-/** Makes the publications of the spec on a primary, and takes away those that it had made. */
+/** Reconciles the spec's publications on the primary. Only those created by pgswarm are dropped. */
 import { messageOf } from '../../core/errors';
 import {
   givenIn,
@@ -10,7 +10,7 @@ import { type PublicationSpec } from '../../core/spec/spec';
 import { ask, Changes } from './changes';
 import { LocalConnection, type LocalAddress } from './local-connection';
 
-/** In each database, what pgswarm has made. */
+/** For each database, the publications that pgswarm created. */
 const GIVEN = `
 select datname as database, substr(each, ${PUBLICATIONS_GIVEN.length + 2}) as note
   from pg_db_role_setting join pg_database d on d.oid = setdatabase, unnest(setconfig) as each
@@ -53,7 +53,7 @@ export interface PublicationsOutcome {
   /** Published tables that need a replica identity and have none. */
   readonly withoutIdentity: readonly string[];
   readonly problems: readonly string[];
-  /** What was corrected. */
+  /** The statements that were applied. */
   readonly done: readonly string[];
 }
 

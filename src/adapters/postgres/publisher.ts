@@ -1,6 +1,6 @@
 /**
- * Asks the publisher of a subscription, by psql: so it is found, and its password kept from whoever else answers
- * there, exactly as for the subscription itself.
+ * Queries a subscription's publisher. Using psql means that host resolution, and protection of the
+ * password against an impostor, work exactly as they do for the subscription.
  */
 import { OperatingError } from '../../core/errors';
 import { literal } from '../../core/postgres/declared';

@@ -1,4 +1,4 @@
-/** pg_rewind: takes a data directory back to where another server went its own way. */
+/** Runs pg_rewind to return a data directory to the point where it diverged from its upstream. */
 import { messageOf, OperatingError } from '../../core/errors';
 import { renderProgramConnection, type Machine } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
@@ -9,16 +9,15 @@ import { UPSTREAM_APPLICATION_NAME } from './upstream-sql';
 
 export interface RewindOptions {
   readonly directory: string;
-  /** Of the source, where its replication role may look at its files. */
+  /** A database on the source in which the replication role may call the file access functions. */
   readonly database: string;
   readonly machine: Machine;
   readonly binDirectory: string;
   readonly onProgress: (what: string) => void;
 }
 
-/** A rewind that did not end well. */
 export class RewindFailed extends OperatingError {
-  /** Files of the target were changed: it cannot be started any more (manual: "pg_rewind"). */
+  /** The target was partly modified and can no longer be started (manual: "pg_rewind"). */
   readonly isHalfDone: boolean;
 
   constructor(explained: OperatingError, isHalfDone: boolean) {
@@ -27,19 +26,21 @@ export class RewindFailed extends OperatingError {
   }
 }
 
-/** Said right before the first file is changed (pg_rewind.c: "there is no turning back"). */
+/** Printed just before the first file is modified (pg_rewind.c: "there is no turning back"). */
 const POINT_OF_NO_RETURN = /need to copy (\d+) MB/;
 const PROGRESS = /^\s*(\d+)\/(\d+) kB \(\d+%\) copied/;
 const COMPLAINT = /^pg_rewind: (?:error|detail|hint): (.*)/;
 const NOTHING_TO_DO = /no rewind required/;
 
-/** Nobody has lost `template0`, and single-user mode is let in; users' libraries may be missing. */
+/**
+ * Disables user libraries, which may be missing. Recovery uses `template0`, which can be relied on
+ * to exist and is accessible in single-user mode.
+ */
 const ALONE = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
 
 /**
- * Brings a directory that was not stopped in order to an end, as a start would; durable, unlike
- * pg_rewind's own way of doing it (`postgres --single -F`), so that a directory in which nothing
- * was rewound yet is as good as before.
+ * Runs crash recovery in single-user mode. pg_rewind would do this with fsync off (`postgres
+ * --single -F`). Doing it durably keeps the directory usable until the rewind modifies it.
  */
 export async function recoverAlone(directory: string, binDirectory: string): Promise<void> {
   await killProcessesIn(directory);
@@ -56,8 +57,8 @@ export async function recoverAlone(directory: string, binDirectory: string): Pro
 }
 
 /**
- * Manual: "pg_rewind". Is never broken off from here: half done, it would have been for nothing.
- * The result is durable: pg_rewind syncs the directory.
+ * Runs pg_rewind, which syncs the result to disk. There is no abort signal because an interrupted
+ * rewind leaves the directory unusable (manual: "pg_rewind").
  */
 export async function rewindDirectory(to: Upstream, options: RewindOptions): Promise<void> {
   const { directory, database, machine, binDirectory, onProgress } = options;
@@ -84,7 +85,7 @@ export async function rewindDirectory(to: Upstream, options: RewindOptions): Pro
   throw new RewindFailed(new OperatingError('refused', 'RewindFailed', message), false);
 }
 
-/** `12 of 30 MB` from a line of `--progress`. */
+/** Converts a `--progress` line to the form `12 of 30 MB`. Returns null for other lines. */
 export function parseRewindProgress(line: string): string | null {
   const [, done, total] = PROGRESS.exec(line) ?? [];
   if (done === undefined || total === undefined) return null;
@@ -94,7 +95,7 @@ export function parseRewindProgress(line: string): string | null {
   return `${String(doneMegabytes)} of ${String(totalMegabytes)} MB`;
 }
 
-/** Of what it has said only what went wrong. */
+/** Builds an error from only the error, detail and hint lines of pg_rewind's output. */
 function explained(said: readonly string[], error: unknown, to: Upstream): OperatingError {
   const attempted = `pg_rewind to ${to.server} (${to.host}:${to.port})`;
   const complaints = said.map((line) => COMPLAINT.exec(line)?.[1]).filter((words) => words != null);

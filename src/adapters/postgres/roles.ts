@@ -1,7 +1,7 @@
 /**
- * The roles and the database that a cluster is made with. The replication role is pgswarm's own, and is
- * always as standbys need it. The owner is the user's: he gets a password once, and one that a person has
- * set stays.
+ * Manages a cluster's initial roles and database. The replication role belongs to pgswarm and is
+ * always reset to what standbys need. The owner role belongs to the user: pgswarm sets its initial
+ * password but preserves one that a user sets later.
  */
 import { createHash } from 'node:crypto';
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
@@ -27,15 +27,15 @@ export interface RolesWanted {
   readonly database: string;
   readonly passwords: {
     readonly replication: string;
-    /** null: it is not to be looked at. */
+    /** null leaves the owner role alone, because `pgswarm password` manages its password. */
     readonly owner: string | null;
   };
-  /** Absent: nothing is known of endpoints. */
+  /** If absent, endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
 }
 
 export interface RolesSeen {
-  /** The owner has another password than pgswarm knows: a person has changed it. */
+  /** Whether a user has changed the owner's password. */
   readonly isPasswordChanged: boolean;
 }
 
@@ -43,37 +43,39 @@ interface RoleRow {
   readonly rolpassword: string | null;
   readonly rolcanlogin: boolean;
   readonly rolreplication: boolean;
-  /** Neither in its connections nor in time. */
+  /** The role has no connection limit and no expiry. */
   readonly is_unlimited: boolean;
   /** `name=value` */
   readonly settings: readonly string[];
 }
 
 /**
- * Kept with the replication role, so that it goes with the data into standbys, backups and other clusters:
- * a digest of the verifier that pgswarm has made for the owner. With a new root key, and in a cluster that
- * was made from a backup, it tells pgswarm's own password of before from one that a person has set.
+ * Setting that stores a digest of the verifier pgswarm set for the owner. It is attached to the
+ * replication role so that it travels with the data to standbys, backups and other clusters. After
+ * a root key rotation or a restore into a new cluster, it distinguishes an old pgswarm password
+ * from one set by a user.
  */
 const GIVEN = 'pgswarm.owner_verifier';
 const NONE = 'none';
 
 /**
- * What the replication role's sessions cannot ask for themselves: only superusers may. A list of libraries
- * that is empty would be left out of a dump; this one is always there.
+ * Superuser-only settings, which the replication role cannot set in its own sessions. An empty
+ * library list would be omitted from dumps, so the list names plpgsql, which is always available.
  */
 const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
   session_preload_libraries: 'plpgsql',
   event_triggers: 'off',
 };
 
-/** Makes what is missing and corrects what differs; writes nothing when all is right. */
+/** Creates or corrects the roles and the database. Writes nothing if they are already correct. */
 export async function ensureRoles(
   connection: LocalConnection,
   { owner, database, passwords, endpoints }: RolesWanted,
 ): Promise<RolesSeen> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = isVerifierOf(replication?.rolpassword ?? null, passwords.replication);
-  // An earlier version has given him one wherever it has set the replication role's.
+  // Older versions stored no digest, but always set the owner's password together with the
+  // replication role's.
   const given = settingOf(replication, GIVEN) ?? (isOurs ? NONE : null);
   const verifier =
     passwords.owner === null
@@ -89,7 +91,10 @@ export async function ensureRoles(
   return { isPasswordChanged: verifier === null && passwords.owner !== null };
 }
 
-/** A password that pgswarm itself has ended is given anew where this data belongs to another cluster. */
+/**
+ * Returns the new value of GIVEN. CLOSED marks a password retired by pgswarm, so that a different
+ * cluster restored from this data sets a new one.
+ */
 function givenNow(password: string | null, verifier: string | null, given: string | null): string {
   if (password === null) return CLOSED;
   return verifier === null ? (given ?? NONE) : digest(verifier);
@@ -98,11 +103,11 @@ function givenNow(password: string | null, verifier: string | null, given: strin
 interface OwnerWanted {
   readonly owner: string;
   readonly password: string;
-  /** Digest of the verifier that he was given last; null: this data is new here. */
+  /** Digest of the verifier that pgswarm last set, or null if the data is new to this cluster. */
   readonly given: string | null;
 }
 
-/** The verifier that pgswarm has made for him; null when he has another one. */
+/** Returns the verifier set by pgswarm, or null if a user has changed the password. */
 async function ensureOwner(
   connection: LocalConnection,
   { owner, password, given }: OwnerWanted,
@@ -115,13 +120,13 @@ async function ensureOwner(
   if (role !== undefined && isPersons) return null;
   const verifier = scramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
-  // Somebody may have locked him out since.
+  // Grant LOGIN only initially, since a user may have revoked it later.
   const login = given === null || role === undefined ? ' login' : '';
   await run(connection, `${verb} role ${quoteName(owner)}${login} password '${verifier}'`);
   return verifier;
 }
 
-/** A new password only where one is given here. */
+/** Leaves the password unchanged if `newPassword` is null. */
 async function ensureReplicationRole(
   connection: LocalConnection,
   role: RoleRow | undefined,
@@ -147,14 +152,14 @@ async function ensureSettings(
 ): Promise<void> {
   for (const [name, value] of Object.entries(settings)) {
     if (settingOf(role, name) === value) continue;
-    // Not every version knows all of them.
+    // Skip parameters that this PostgreSQL version does not have.
     const isKnown = name === GIVEN || (await has(connection, HAS_SETTING, name));
     if (!isKnown) continue;
     await run(connection, `alter role ${quoteName(REPLICATION_ROLE)} set ${name} = '${value}'`);
   }
 }
 
-/** Only a missing database is made: who owns an existing one is the user's affair. */
+/** Creates the database if it is missing. The ownership of an existing one is left to the user. */
 async function ensureDatabase(
   connection: LocalConnection,
   database: string,
@@ -165,8 +170,8 @@ async function ensureDatabase(
 }
 
 /**
- * It reads `pg_authid`, where the passwords of all roles are, in one database and from the cluster's own
- * network only (`pg_hba.conf`).
+ * Endpoint roles read all password verifiers from `pg_authid`, so `pg_hba.conf` restricts them to
+ * one database and to the cluster's network.
  */
 async function ensureEndpointRoles(
   connection: LocalConnection,

@@ -1,10 +1,10 @@
 /**
- * Password verifiers as PostgreSQL stores them in `pg_authid.rolpassword`
+ * Password verifiers in the format of `pg_authid.rolpassword`
  * (`SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>`, RFC 5803; manual: "pg_authid").
- * Making them here keeps clear-text passwords out of every statement and so out of every log.
+ * Computing them here keeps cleartext passwords out of statements, and therefore out of logs.
  *
- * Passwords are taken as ASCII: pgswarm derives its own as hexadecimal, for which the
- * normalisation of RFC 5802 (SASLprep) changes nothing.
+ * Passwords are assumed to be ASCII. pgswarm's derived passwords are hexadecimal, which SASLprep
+ * normalization (RFC 5802) leaves unchanged.
  */
 import { createHash, createHmac, pbkdf2Sync, randomBytes, timingSafeEqual } from 'node:crypto';
 
@@ -15,7 +15,6 @@ const KEY_BYTES = 32;
 
 const FORM = /^SCRAM-SHA-256\$(\d+):([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+):([A-Za-z0-9+/=]+)$/;
 
-/** A new verifier of `password`. */
 export function scramVerifier(
   password: string,
   salt: Buffer = randomBytes(SALT_BYTES),
@@ -28,12 +27,12 @@ export function scramVerifier(
   return `SCRAM-SHA-256$${String(iterations)}:${salt.toString('base64')}$${storedKey}:${serverKey}`;
 }
 
-/** Roles may store a verifier of their own making, and each iteration takes time here. */
+/** Limits CPU time, because a role can store a verifier with an arbitrary iteration count. */
 const ITERATIONS_MAX = 100_000;
 
 /**
- * Whether `stored` was made from `password`; false for anything that is not such a verifier, or takes too
- * long to find out.
+ * Whether `stored` matches `password`. Returns false if it is not a SCRAM verifier or exceeds
+ * ITERATIONS_MAX.
  */
 export function isVerifierOf(stored: string | null, password: string): boolean {
   const match = FORM.exec(stored ?? '');

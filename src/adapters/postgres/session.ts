@@ -1,6 +1,6 @@
 /**
- * How pgswarm gets into a server: with what its sessions ask for, and into another database where users
- * have dropped, renamed or closed the usual one.
+ * Opens sessions with pgswarm's settings. Falls back to a different database if users have dropped
+ * or renamed `postgres`, or disallowed connections to it.
  */
 import { type Client } from 'pg';
 import { sessionOptions, type SessionKind } from '../../core/postgres/session';
@@ -8,7 +8,7 @@ import { ELSEWHERE } from './sql';
 
 export interface Entrance {
   readonly database: string;
-  /** For the startup message. */
+  /** The `options` parameter of the startup message. */
   readonly options: string;
 }
 
@@ -21,18 +21,22 @@ const USUAL = 'postgres';
 const TEMPLATE = 'template1';
 
 const VERSION_MAX = 17;
-/** It stands for all before 17. */
+/** Represents every version before 17. */
 const VERSION_BEFORE = 14;
 const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
 /** invalid_catalog_name, object_not_in_prerequisite_state, insufficient_privilege */
 const CLOSED: readonly unknown[] = ['3D000', '55000', '42501'];
 
-/** All servers here are of one version. Learnt once: each refusal is a line in the server's log. */
+/**
+ * All servers of a cluster have the same version. It is cached because each rejected attempt adds a
+ * line to the server log.
+ */
 let version = VERSION_MAX;
 
 /**
- * Into `postgres`, or where that is closed into another database: the same for everybody who asks, since
- * rights to functions are of one database. It fails with what PostgreSQL says of `postgres`.
+ * Connects to `postgres`, or to a fallback database if that is unavailable. All callers choose the
+ * same fallback, because function privileges are per database. If `template1` is unavailable too,
+ * the original error is thrown.
  */
 export async function enter<Session extends { readonly client: Client }>(
   kind: SessionKind,
@@ -48,7 +52,7 @@ export async function enter<Session extends { readonly client: Client }>(
     const { rows } = await looking.client.query<{ name: string }>(ELSEWHERE);
     const [other] = rows;
     if (other === undefined) return looking;
-    // While somebody is in a template no database can be made from it.
+    // A session in a template database would block CREATE DATABASE.
     doors.leave(looking);
     return await into(other.name);
   }

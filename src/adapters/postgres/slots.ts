@@ -6,12 +6,14 @@ import { type SlotSeen } from './observe';
 import { ADVANCE_SLOT, CREATE_SLOT, DROP_FORMER_SLOT, DROP_SLOT, END_SUBSCRIBERS } from './sql';
 
 const TIMEOUT_MS = 10_000;
-/** Clients wait meanwhile. */
+/** Kept short because clients are waiting during the shutdown. */
 const END_TIMEOUT_MS = 500;
-/** A mirrored slot is moved when it holds back this much WAL for nothing: one segment. */
+/** A mirrored slot is advanced once it needlessly retains this much WAL (one segment). */
 const BEHIND_BYTES = 16 * 1024 * 1024;
 
-/** Slots that are to be made, and those to be dropped; a lost one is both. */
+/**
+ * Returns the slots to create and to drop. A lost slot that is still wanted appears in both lists.
+ */
 export function slotChanges(
   wanted: readonly string[],
   seen: readonly SlotSeen[],
@@ -23,7 +25,7 @@ export function slotChanges(
   return { create: wanted.filter((name) => !kept.includes(name)), drop };
 }
 
-/** An active slot is never dropped: whoever streams from it would lose its place. */
+/** Never drops an active slot, because its consumer would lose its position. */
 export async function ensureSlots(
   connection: LocalConnection,
   wanted: readonly string[],
@@ -39,8 +41,9 @@ export async function ensureSlots(
 }
 
 /**
- * Where the slots mirrored on a standby are to be moved: as far as their own standby is, by the
- * primary's word, but never beyond what is replayed here (manual: `pg_replication_slot_advance`).
+ * Returns target LSNs for the slots mirrored on a standby. Each target is the position that the
+ * primary reports for the slot's server, capped at the local replay LSN (manual:
+ * `pg_replication_slot_advance`).
  */
 export function slotsBehind(
   seen: readonly SlotSeen[],
@@ -57,14 +60,18 @@ export function slotsBehind(
 }
 
 /**
- * PostgreSQL sends its subscribers everything before it stops, and waits for standbys that may be gone: the next
- * primary does it as well, and nobody has to wait for that.
+ * Disconnects logical subscribers before a shutdown. PostgreSQL would otherwise send them all
+ * pending changes first, waiting for standbys that may be down. The next primary can send those
+ * changes without delaying clients.
  */
 export async function endSubscribers(connection: LocalConnection): Promise<void> {
   await connection.query(END_SUBSCRIBERS, { timeoutMs: END_TIMEOUT_MS });
 }
 
-/** From when this server was primary: PostgreSQL copies no slot as long as one of them has its name. */
+/**
+ * Drops logical slots left from when this server was the primary. PostgreSQL cannot synchronize a
+ * slot while a local slot has the same name.
+ */
 export async function dropFormerSlots(
   connection: LocalConnection,
   names: readonly string[],

@@ -1,10 +1,13 @@
-/** Every statement that pgswarm runs on its own server. */
+/** SQL statements that pgswarm runs on the local server. */
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
 
-/** Clones stream under this name, not under their server's: they are no standbys yet. */
+/** Clones use this name instead of the server name so that they are not counted as standbys. */
 export const CLONE_APPLICATION_NAME = 'pgswarm clone';
 
-/** CASE keeps the functions of the other role from being called: they would raise an error. */
+/**
+ * CASE guards the functions that apply only to a primary or only to a standby, which could
+ * otherwise raise an error.
+ */
 export const OBSERVE = `
 with role as materialized (
   select
@@ -72,7 +75,10 @@ select
     where usename = '${REPLICATION_ROLE}' and application_name <> '${CLONE_APPLICATION_NAME}') as standbys
 from role`;
 
-/** Queries of a standby that is away for longer may be cancelled when it is back. */
+/**
+ * How long an inactive slot holds back VACUUM. If its standby is disconnected for longer, queries
+ * there may be cancelled when it reconnects.
+ */
 const ROWS_KEPT = '5 min';
 
 export const OBSERVE_RARELY = `
@@ -120,17 +126,20 @@ select
   pg_is_in_recovery() and coalesce(current_setting('sync_replication_slots', true) = 'on', false)
     and not exists (select from pg_stat_activity where backend_type = 'slotsync worker') as lacks_slot_copier`;
 
-/** What a standby needs to complete its copies of logical slots; PostgreSQL has it from 16 on. */
+/**
+ * Logs the snapshot that a standby needs to finish synchronizing logical slots (PostgreSQL 16+).
+ */
 export const LOG_SNAPSHOT = 'select pg_log_standby_snapshot()';
 
 export const IS_STANDBY = 'select pg_is_in_recovery() as is_standby';
-/** Without waiting: the wait of pg_promote polls every 100 ms. */
+/** Does not wait, because pg_promote polls only every 100 ms. */
 export const PROMOTE = 'select pg_promote(false)';
 export const CHECKPOINT = 'checkpoint';
 /**
- * PostgreSQL fills its segment of WAL with zeros when it stops, and sends them to every standby, while nobody can
- * write. This fills most of it before, with messages that mean nothing. They would reach a logical subscriber. At
- * some 40 MB/s: commits, and the standbys that they wait for, have to get through between them.
+ * Fills most of the current WAL segment with dummy messages before a shutdown. Otherwise PostgreSQL
+ * pads the segment with zeros and sends them to every standby during write downtime. Skipped if
+ * logical slots exist, because subscribers would receive the messages. Throttled to about 40 MB/s
+ * so that commits and synchronous replication are not stalled.
  */
 export const FILL_SEGMENT = `
 select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), count(pg_sleep(0.006))
@@ -139,8 +148,9 @@ select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), co
       from (select setting::int as bytes from pg_settings where name = 'wal_segment_size') as segment))
  where not exists (select from pg_replication_slots where slot_type = 'logical')`;
 /**
- * Closes the segment in use, unless nothing is in it yet: then the last one counts, whose end is the
- * position that is returned. What was committed until `atMs` is in the segment of that name, or before it.
+ * Switches to a new WAL segment and returns the name of the completed one, or of the previous one
+ * if the open segment is empty. Everything committed by `atMs` is in that segment or an earlier
+ * one.
  */
 export const SWITCH_WAL = `
 select
@@ -154,7 +164,7 @@ export interface SwitchRow {
 export const SETTING = 'select current_setting($1) as value';
 export const HAS_SETTING = 'select from pg_settings where name = $1';
 
-/** How far the WAL summarizer is; from PostgreSQL 17 on. */
+/** Progress of the WAL summarizer (PostgreSQL 17+). */
 export const SUMMARIZER = `
 select
   current_setting('summarize_wal') = 'on' as "isOn",
@@ -166,7 +176,7 @@ select
     where name ~ '^[0-9A-F]{24}$')::int as timelines
 from pg_get_wal_summarizer_state()`;
 
-/** The files as they are now, not as they were read; the view reads them again. */
+/** The view parses the files on disk, so it reflects changes that have not been loaded yet. */
 export const HBA_ERRORS = `
 select 'line ' || line_number as line, error from pg_hba_file_rules
  where error is not null order by line_number`;
@@ -179,14 +189,17 @@ export const DROP_SLOT = `
 select pg_drop_replication_slot(slot_name)
   from pg_replication_slots where slot_name = $1 and not active`;
 
-/** Of a standby, and no copy: PostgreSQL lets nobody drop those. */
+/**
+ * Applies only on a standby. Skips synchronized slots, which PostgreSQL does not allow to be
+ * dropped.
+ */
 export const DROP_FORMER_SLOT = `
 select pg_drop_replication_slot(slot_name)
   from pg_replication_slots slot
  where slot_name = $1 and slot_type = 'logical' and not active and pg_is_in_recovery()
    and (to_jsonb(slot) ->> 'synced')::boolean is not true`;
 
-/** Their subscribers come again by themselves. */
+/** Subscribers reconnect automatically. */
 export const END_SUBSCRIBERS = `
 select pg_terminate_backend(active_pid)
   from pg_replication_slots where slot_type = 'logical' and active`;
@@ -195,7 +208,7 @@ export const ADVANCE_SLOT = `
 select pg_replication_slot_advance(slot_name, $2::pg_lsn)
   from pg_replication_slots where slot_name = $1 and not active`;
 
-/** A database that nothing is made from. */
+/** Selects a fallback database that accepts connections and is not a template. */
 export const ELSEWHERE = `
 select datname as name from pg_database
  where datallowconn and not datistemplate and datconnlimit <> -2 order by oid limit 1`;
@@ -206,7 +219,7 @@ select rolpassword, rolcanlogin, rolreplication,
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each
          where setrole = r.oid and setdatabase = 0) as settings
   from pg_authid r where rolname = $1`;
-/** What `RoleSeen` and `DatabaseSeen` have of every role and database. */
+/** This query and the next return `RoleSeen` and `DatabaseSeen` rows, respectively. */
 export const ROLES_SEEN = `
 select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLimit",
        rolpassword as verifier, rolreplication as "canReplicate", rolbypassrls as "canBypassRls",
@@ -226,13 +239,14 @@ export const EXTENSIONS_SEEN = 'select extname as name, extversion as version fr
 
 export const DATABASE_OWNER = `
 select pg_get_userbyid(datdba) as owner from pg_database where datname = $1`;
-/** Every session but the own one; superusers' too. */
+/** Terminates all other sessions in the database, including those of superusers. */
 export const END_SESSIONS = `
 select pg_terminate_backend(pid)
   from pg_stat_activity where datname = $1 and pid <> pg_backend_pid()`;
 /**
- * What pg_rewind needs of its source (manual: "pg_rewind", Notes), a preview of the present, and the look
- * at an upstream. All but the first few are everybody's, unless somebody has revoked that.
+ * Functions needed by pg_rewind on its source (manual: "pg_rewind", Notes), by previews of the
+ * current state, and by upstream checks. All but the first few are granted to PUBLIC by default,
+ * but users may revoke that.
  */
 const REPLICATION_FUNCTIONS = [
   'pg_switch_wal()',
@@ -249,7 +263,7 @@ const REPLICATION_FUNCTIONS = [
   'current_setting(text)',
   'set_config(text, text, boolean)',
 ];
-/** Statements that give the replication role what it lacks. */
+/** Generates GRANT statements for the privileges that the replication role lacks. */
 export const MISSING_RIGHTS = `
 select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
   select 'execute on function pg_catalog.' || name
@@ -267,7 +281,7 @@ select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
    where not has_table_privilege('${REPLICATION_ROLE}', 'pg_tablespace', 'select')
 ) as rights(lacking)`;
 
-/** The same for the endpoints' role, in the database where it looks up passwords. */
+/** Like MISSING_RIGHTS, for the endpoint role. $1 is the database used for password lookups. */
 export const MISSING_ENDPOINT_RIGHTS = `
 select format('grant pg_read_all_data to ${ENDPOINT_ROLE}') as statement
  where not pg_has_role('${ENDPOINT_ROLE}', 'pg_read_all_data', 'usage')
@@ -276,19 +290,22 @@ select format('grant connect on database %I to ${ENDPOINT_ROLE}', datname)
   from pg_database where datname = $1
    and not has_database_privilege('${ENDPOINT_ROLE}', oid, 'connect')`;
 
-/** Of keys that are not used any more; $1: those that are. */
+/** Lists the endpoint logins of retired keys. $1 contains the logins still in use. */
 export const OTHER_ENDPOINT_LOGINS = `
 select rolname::text as name from pg_roles
  where starts_with(rolname, '${ENDPOINT_ROLE}_') and rolname <> all ($1::text[])`;
 
-/** What a base backup of this server will meet. */
+/** The identity, version and size of this server, for a base backup. */
 export const BACKUP_FACTS = `
 select
   (select system_identifier::text from pg_control_system()) as system_identifier,
   split_part(current_setting('server_version'), ' ', 1) as version,
   (select sum(pg_database_size(oid))::text from pg_database) as database_bytes`;
 
-/** All but `template0`, which is the same everywhere; nobody can connect to those that lack something. */
+/**
+ * Lists all databases except `template0`, which is the same everywhere. `lacking` gives the reason
+ * if a database does not accept connections.
+ */
 export const DATABASES = `
 select oid::text as folder, datname as name,
   case when datconnlimit = -2 then 'an interrupted DROP DATABASE has left it'
@@ -298,12 +315,15 @@ export const IS_TEMPLATE = `
 select from pg_database where datname = $1 and datistemplate`;
 export const CONNECTION_LIMIT = `
 select datconnlimit as "limit" from pg_database where datname = current_database()`;
-/** Who is no superuser and has tables or sequences here. */
+/** Lists the non-superusers that own tables or sequences in this database. */
 export const OWNERS_OF_TABLES = `
 select distinct rolname as owner
   from pg_class join pg_roles on pg_roles.oid = relowner
  where relkind in ('r', 'S') and not rolsuper`;
-/** The rows of tables and sequences that belong to a superuser, as \`pg_restore --list\` names them. */
+/**
+ * Lists the data entries of superuser-owned tables and sequences, as `pg_restore --list` prints
+ * them.
+ */
 export const SUPERUSERS_DATA = `
 select translate(
          concat_ws(' ', case relkind when 'S' then 'SEQUENCE SET' else 'TABLE DATA' end, nspname, relname, rolname),
@@ -312,14 +332,17 @@ select translate(
   join pg_roles on pg_roles.oid = relowner
   join pg_namespace on pg_namespace.oid = relnamespace
  where relkind in ('r', 'S') and rolsuper and nspname not in ('pg_catalog', 'information_schema', 'pg_toast')`;
-/** Half dropped: it can only be dropped (manual: "DROP DATABASE"). */
+/** Detects a partly dropped database, which can only be dropped (manual: "DROP DATABASE"). */
 export const IS_INVALID = `
 select from pg_database where datname = $1 and datconnlimit = -2`;
-/** Without room for WAL the file says so; a session of ours does not take it over. */
+/**
+ * Detects the read-only mode used when disk space for WAL runs out. It reads the configuration
+ * files because pgswarm's sessions override the setting.
+ */
 export const IS_READ_ONLY = `
 select from pg_file_settings
  where name = 'default_transaction_read_only' and setting = 'on' and applied`;
-/** What has to be the same for a dump to be restored elsewhere: libraries, and their own settings. */
+/** Settings that must match to restore a dump elsewhere, mainly libraries and their parameters. */
 export const RESTORE_PARAMETERS = `
 select name, current_setting(name) as value from pg_settings
  where name in ('shared_preload_libraries', 'max_locks_per_transaction')
@@ -327,23 +350,23 @@ select name, current_setting(name) as value from pg_settings
 export const DATABASE_BYTES = `
 select coalesce(sum(pg_database_size(oid)), 0)::text as bytes from pg_database`;
 
-/** A name that may hold any character (manual: "Identifiers and Key Words"). */
+/** Quotes an arbitrary identifier (manual: "Identifiers and Key Words"). */
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 
-/** Keeps WAL from here on for as long as the session lasts. */
+/** Creates a temporary slot that retains WAL until the session ends. */
 export const HOLD_WAL = `
 select pg_create_physical_replication_slot('pgswarm_backup_' || pg_backend_pid(), true, true)`;
 export const BEGIN_BACKUP = 'select pg_backup_start($1, true)';
-/** Whether a session is still the one that holds the WAL, and what the server is by now. */
+/** Checks that this session still holds its slot, and whether the server is now a standby. */
 export const BACKUP_GOES_ON = `
 select
   exists (
     select from pg_replication_slots where temporary and active_pid = pg_backend_pid()) as "isHeld",
   pg_is_in_recovery() as "isStandby"`;
-/** Nothing is waited for: the WAL is copied from this server itself. */
+/** Does not wait for archiving, because the WAL is copied directly from this server. */
 export const END_BACKUP = `
 select lsn::text, labelfile as label, spcmapfile as tablespaces from pg_backup_stop(false)`;
-/** That on which the WAL of an ended backup stops, or a descendant of it. */
+/** The timeline on which a finished backup's WAL ends, or a descendant of that timeline. */
 export const TIMELINE = `
 select case when pg_is_in_recovery() then
     (select min_recovery_end_timeline from pg_control_recovery())

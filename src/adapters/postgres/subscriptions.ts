@@ -1,4 +1,4 @@
-/** Makes the subscriptions of the spec on a primary, and says whether changes arrive. */
+/** Reconciles the spec's subscriptions on the primary and reports whether they are replicating. */
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { messageOf } from '../../core/errors';
@@ -62,14 +62,17 @@ select
     where w.subid = (select oid from own)) as "copiedBytes",
   extract(epoch from pg_postmaster_start_time())::text as "startedAt"`;
 
-/** Longer than any host may take, and shorter than our own patience with the statement. */
+/**
+ * Long enough for connection attempts to the publisher, but shorter than the client-side query
+ * timeout.
+ */
 const STATEMENT_TIMEOUT = "set statement_timeout = '50s'";
 
 export interface SubscriptionPlace {
   readonly address: LocalAddress;
   readonly binDirectory: string;
   readonly majorVersion: number;
-  /** Where the passwords are for PostgreSQL: a file for each, with this beginning. */
+  /** Path prefix of the password files, one per subscription. */
   readonly passfile: string;
   readonly cluster: string;
   readonly systemIdentifier: string;
@@ -78,20 +81,20 @@ export interface SubscriptionPlace {
 export interface SubscriptionsWanted {
   readonly subscriptions: readonly SubscriptionSpec[];
   readonly isSynchronous: boolean;
-  /** By Docker secret; null: it is not here yet. */
+  /** Returns the password in a Docker secret, or null if the secret is not mounted yet. */
   readonly passwordOf: (secret: string) => string | null;
-  /** What the workers of a subscription have failed with lately. */
+  /** Returns a recent error of the subscription's workers, if any. */
   readonly wordsOf: (subscription: string) => string | null;
 }
 
 export interface SubscriptionFound extends SubscriptionReport {
-  /** The problem is one only when it lasts. */
+  /** The problem may be transient and only counts if it persists. */
   readonly mayPass: boolean;
 }
 
 export interface SubscriptionsOutcome {
   readonly subscriptions: readonly SubscriptionFound[];
-  /** Of those that the spec has no more. */
+  /** Failures to drop subscriptions that were removed from the spec. */
   readonly problems: readonly string[];
   readonly done: readonly string[];
 }
@@ -132,8 +135,9 @@ const SLOT_WORDS_MAX = 40;
 const SLOT_DIGITS = 12;
 
 /**
- * For people on the publisher, and the same for nobody else: neither for another cluster of this name, nor for
- * one that was restored from this one's data.
+ * Returns a slot name that the publisher's administrators can recognize. A digest distinguishes it
+ * from the slots of a different cluster with the same name, or of one restored from this cluster's
+ * data.
  */
 export function slotOf(
   { cluster, systemIdentifier }: Pick<SubscriptionPlace, 'cluster' | 'systemIdentifier'>,
@@ -147,8 +151,9 @@ export function slotOf(
 }
 
 /**
- * Writes the passwords where PostgreSQL finds them. On standbys as well: whoever is promoted goes on at once.
- * What a person has taken from the spec keeps its file until it is dropped.
+ * Writes the subscriptions' password files. This also runs on standbys so that replication resumes
+ * immediately after a promotion. A subscription removed from the spec keeps its file until it is
+ * dropped.
  */
 export async function keepPasswords(
   place: Pick<SubscriptionPlace, 'passfile' | 'cluster' | 'systemIdentifier'>,
@@ -164,7 +169,7 @@ export async function keepPasswords(
 const passfileOf = ({ passfile }: Pick<SubscriptionPlace, 'passfile'>, slot: string): string =>
   `${passfile}.${slot}`;
 
-/** Of a password file (manual: "The Password File"). */
+/** Formats a password file entry (manual: "The Password File"). */
 const passwordLine = (password: string): string =>
   `*:*:*:*:${password.replaceAll(/[\\:]/g, '\\$&')}\n`;
 
@@ -198,11 +203,11 @@ function reportOf(
 interface Pair {
   readonly spec: SubscriptionSpec;
   readonly seen: SubscriptionSeen | undefined;
-  /** Statements that have succeeded are added. */
+  /** Successful statements are appended to this list. */
   readonly done: string[];
 }
 
-/** Makes one as it is declared, and looks whether changes arrive. */
+/** Reconciles one subscription and checks that it is replicating. */
 async function follow(
   place: SubscriptionPlace,
   { isSynchronous, passwordOf, wordsOf }: SubscriptionsWanted,
@@ -222,7 +227,7 @@ async function follow(
     const publisher = await askPublisher(wanted, place.binDirectory);
     return await correct(place, wanted, { seen, done, publisher, words: wordsOf(name) });
   } catch (error) {
-    // While the publisher is away there is nothing to be applied, and it may be back in a moment.
+    // An unavailable publisher has no changes to apply and may return shortly.
     return { problem: messageOf(error), mayPass: seen !== undefined };
   }
 }
@@ -262,7 +267,7 @@ const NO_TABLES: TablesSeen = {
   startedAt: '',
 };
 
-/** Until one of them is refused. */
+/** Runs the statements in order, and throws at the first failure. */
 async function make(
   connection: LocalConnection,
   statements: readonly string[],
@@ -276,8 +281,8 @@ async function make(
 }
 
 /**
- * Together with its slot, for which the publisher keeps WAL: so the publisher must be there. null: it is gone;
- * else what a person can do.
+ * Drops a subscription and its slot. The publisher must be reachable, or the slot would keep
+ * retaining WAL there. Returns null on success, or a message telling the user what to do.
  */
 async function drop(
   place: SubscriptionPlace,

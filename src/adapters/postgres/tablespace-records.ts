@@ -1,31 +1,32 @@
 /**
- * Takes the places of new tablespaces out of WAL that a copy is to replay beside the original. The record
- * of CREATE TABLESPACE names an absolute directory, in which the original has its files; without one
- * PostgreSQL makes the tablespace within the data directory (tablespace.c, `create_tablespace_directories`).
+ * Removes tablespace locations from WAL that a copy will replay alongside the original server. A
+ * CREATE TABLESPACE record contains an absolute path, which holds the original's files. With an
+ * empty path, PostgreSQL creates the tablespace inside the data directory (tablespace.c,
+ * `create_tablespace_directories`).
  *
- * The layout is that of access/xlogrecord.h and access/xlog_internal.h: pages with a header each, records
- * that go on behind the next one, the checksum being CRC-32C of all but itself.
+ * The format is defined in access/xlogrecord.h and access/xlog_internal.h. Each page has a header,
+ * records can span pages, and a record's CRC-32C covers everything except the checksum field.
  */
 import { type Tablespace } from './tablespaces';
 
-/** What is known at the end of a segment. */
+/** The result of scanning one segment. */
 export interface Scanned {
   readonly tablespaces: readonly Tablespace[];
-  /** The beginning of a small record that ends in the next segment; null: there is none. */
+  /** The start of a small record that continues in the next segment, or null. */
   readonly unfinished: Buffer | null;
 }
 
 const PAGE_HEADER = { isContinued: 0x1, isLong: 0x2, bytes: 24, longBytes: 40, pageBytesAt: 36 };
 const RECORD = { bytes: 24, infoAt: 16, managerAt: 17, checksumAt: 20 };
-/** `RM_XLOG_ID` with `XLOG_SWITCH`: what follows in the segment is no WAL. */
+/** `RM_XLOG_ID` with `XLOG_SWITCH`. The rest of the segment contains no records. */
 const SWITCH = { manager: 0, info: 0x40 };
 /** `RM_TBLSPC_ID` with `XLOG_TBLSPC_CREATE`. */
 const CREATE = { manager: 5, info: 0 };
-/** The upper half is the record's own. */
+/** The high four bits of `xl_info` are specific to the resource manager. */
 const INFO_MASK = 0xf0;
-/** Before the data there may be an origin and a transaction; then comes how long it is. */
+/** Block ids. An optional origin and transaction id precede the length of the main data. */
 const BLOCK = { short: 255, long: 254, origin: 253, transaction: 252 };
-/** Longer than the record of a tablespace with the longest path. */
+/** Larger than any CREATE TABLESPACE record, even with the longest path. */
 const SMALL_BYTES = 4096;
 
 interface Piece {
@@ -34,8 +35,8 @@ interface Piece {
 }
 
 /**
- * Changes a segment in place. `before` is what was unfinished in the one before it. Throws when the
- * record of a tablespace lies in both: its beginning may have been read already.
+ * Modifies a segment in place. `before` is the `unfinished` result of the previous segment. Throws
+ * if a CREATE TABLESPACE record spans both, because its first part may already have been read.
  */
 export function forgetLocations(segment: Buffer, before: Buffer | null): Scanned {
   const tablespaces: Tablespace[] = [];
@@ -87,7 +88,7 @@ function forgetLocation(
   return found;
 }
 
-/** Where the records of a page begin, and how much of an earlier one comes first. */
+/** Returns the offset after a page header, and the remaining length of any continued record. */
 function headerAt(segment: Buffer, at: number): { position: number; left: number } {
   const info = segment.readUInt16LE(at + 2);
   const { isLong, isContinued, longBytes, bytes } = PAGE_HEADER;
@@ -100,11 +101,14 @@ function headerAt(segment: Buffer, at: number): { position: number; left: number
 interface Collected {
   readonly pieces: readonly Piece[];
   readonly end: number;
-  /** `goes on`: in the next segment. `aborted`: a crash cut it short, and the next page begins anew. */
+  /**
+   * `goes on`: the record continues in the next segment. `aborted`: a crash truncated it, and the
+   * next page starts with a new record.
+   */
   readonly state: 'whole' | 'goes on' | 'aborted';
 }
 
-/** The bytes of a record, page by page. */
+/** Returns the byte ranges of a record, one per page. */
 function collect(
   segment: Buffer,
   { at, left, pageBytes }: { at: number; left: number; pageBytes: number },
@@ -123,7 +127,7 @@ function collect(
   }
 }
 
-/** A record in one piece; mostly it is, and nothing is copied. */
+/** Returns a record as one buffer, without copying in the common case of a single piece. */
 function joined(segment: Buffer, pieces: readonly Piece[], before?: Buffer): Buffer {
   const parts = pieces.map(({ at, bytes }) => segment.subarray(at, at + bytes));
   const [only] = parts;
@@ -142,11 +146,13 @@ function putBack(segment: Buffer, pieces: readonly Piece[], record: Buffer): voi
 const isOf = (record: Buffer, { manager, info }: typeof CREATE): boolean =>
   record[RECORD.managerAt] === manager && ((record[RECORD.infoAt] ?? 0) & INFO_MASK) === info;
 
-/** What only looks like a record is none: replay ends there. */
+/** Ignores records with an invalid checksum, since replay stops at them. */
 const isCreate = (record: Buffer): boolean =>
   isOf(record, CREATE) && record.readUInt32LE(RECORD.checksumAt) === checksumOf(record);
 
-/** The record without the place; answers which one it was. */
+/**
+ * Clears the record's location in place, updates its checksum, and returns the original location.
+ */
 function emptied(record: Buffer): readonly Tablespace[] {
   let at = RECORD.bytes;
   if (record[at] === BLOCK.origin) at += 3;
@@ -164,7 +170,7 @@ function emptied(record: Buffer): readonly Tablespace[] {
 
 const aligned = (position: number): number => Math.ceil(position / 8) * 8;
 
-/** Reflected, as all of the kind (port/pg_crc32c_sb8.c). */
+/** The CRC-32C polynomial in reflected form (port/pg_crc32c_sb8.c). */
 const POLYNOMIAL = 0x82f63b78;
 const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
   let value = byte;

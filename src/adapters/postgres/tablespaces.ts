@@ -1,12 +1,12 @@
 /**
- * Tablespaces. `pg_tblspc/<oid>` in a data directory is a link to the place that CREATE TABLESPACE named
- * (manual: "Tablespaces"). The WAL says the same place, so two data directories in one volume would write
- * to the same files.
+ * Moves tablespaces along with their data directory. `pg_tblspc/<oid>` is a symlink to the location
+ * given in CREATE TABLESPACE (manual: "Tablespaces"). The WAL contains the same path, so two data
+ * directories in one volume would write to the same files.
  *
- * Therefore only the one that is in use, `pgdata`, has files at those places. Any other one, on its way
- * into `pgdata` or out of it, a backup or a copy that is thrown away, has them within itself, as
- * directories instead of the links, and a note that says where they belong. PostgreSQL runs on both.
- * Files are moved by renames, and whoever comes after a crash goes on, whichever way.
+ * Only the active data directory, `pgdata`, therefore uses those locations. All others (incoming
+ * and outgoing directories, backups and temporary copies) have real directories instead of the
+ * symlinks, plus a file recording the original locations. PostgreSQL runs with either layout. Files
+ * are moved by renaming, and a move interrupted by a crash can be completed in either direction.
  */
 import { lstat, mkdir, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
@@ -15,26 +15,25 @@ import { readText, syncDirectory, writeDurably } from './durable-files';
 import { messageOf, OperatingError } from '../../core/errors';
 
 const LINKS = 'pg_tblspc';
-/** In a data directory that has its tablespaces within itself. */
+/** Records the original locations of the tablespaces stored inside a data directory. */
 export const PLACES_FILE = 'pgswarm-tablespaces.json';
 export const MAP_FILE = 'tablespace_map';
-/** Below a data directory that is being copied. */
+/** Staging directory inside a data directory that is being cloned. */
 const INCOMING = 'pgswarm-tablespaces';
-/** The directory in which PostgreSQL keeps its files at the place, named after its version. */
+/** The version-specific subdirectory that PostgreSQL creates in a tablespace location. */
 const FILES = /^PG_\d+_\d+$/;
 const SET_ASIDE = '.left-over';
 
 export interface Tablespace {
-  /** As PostgreSQL numbers it. */
   readonly oid: string;
-  /** Absolute. */
+  /** An absolute path. */
   readonly location: string;
 }
 
-/** Whatever else is at the place is not PostgreSQL's. */
+/** Other entries in a tablespace location do not belong to PostgreSQL. */
 export const isTablespaceFolder = (name: string): boolean => FILES.test(name);
 
-/** Those whose files lie outside of the data directory. */
+/** Lists the tablespaces stored outside the data directory. */
 export async function linkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
   const folder = join(dataDirectory, LINKS);
   const entries = await readdir(folder, { withFileTypes: true }).catch(ifMissing([]));
@@ -44,11 +43,11 @@ export async function linkedTablespaces(dataDirectory: string): Promise<readonly
   );
 }
 
-/** Whether a directory can be moved to and fro with the data: it is in the same volume. */
+/** Whether a location is in the data volume and can therefore be moved with the data directory. */
 export const isInVolume = (volume: string, location: string): boolean =>
   location.startsWith(volume + sep);
 
-/** Before `pgdata` gets another name: its tablespaces go with it. */
+/** Moves the tablespaces into the data directory. Call this before renaming `pgdata`. */
 export async function gatherTablespaces(dataDirectory: string): Promise<void> {
   const volume = dirname(dataDirectory);
   const linked = (await linkedTablespaces(dataDirectory)).filter(({ location }) =>
@@ -65,7 +64,9 @@ export async function gatherTablespaces(dataDirectory: string): Promise<void> {
   await syncDirectory(join(dataDirectory, LINKS));
 }
 
-/** When a data directory has become `pgdata`: its tablespaces go to where the WAL says they are. */
+/**
+ * Moves the tablespaces to their recorded locations. Call this after a directory becomes `pgdata`.
+ */
 export async function placeTablespaces(dataDirectory: string): Promise<void> {
   const places = await readPlaces(dataDirectory);
   if (places.length === 0) return;
@@ -79,8 +80,8 @@ export async function placeTablespaces(dataDirectory: string): Promise<void> {
 }
 
 /**
- * For a data directory that pg_basebackup is about to write beside its original: it puts the files of
- * each tablespace below that directory, and `settle` makes them part of it.
+ * Returns pg_basebackup options that put each tablespace under the new data directory, so that it
+ * cannot collide with the existing one. Call `settle` afterward to move them into `pg_tblspc`.
  */
 export function mapTablespaces(
   dataDirectory: string,
@@ -116,8 +117,9 @@ export function mapTablespaces(
 const escaped = (path: string): string => path.replaceAll('=', '\\=');
 
 /**
- * Makes the directories for tablespaces that are in the WAL already: replaying CREATE TABLESPACE ends a
- * server that does not have them. Answers those that are not for us to make, and are missing.
+ * Creates tablespace directories before replay, since replaying CREATE TABLESPACE is fatal if the
+ * directory is missing. Returns the missing locations outside the data volume, which pgswarm does
+ * not create.
  */
 export async function provideLocations(
   dataDirectory: string,
@@ -132,7 +134,7 @@ export async function provideLocations(
   return missing;
 }
 
-/** Says where the tablespaces within a data directory belong. */
+/** Records the original locations of the tablespaces inside a data directory. */
 export async function notePlaces(
   dataDirectory: string,
   places: readonly Tablespace[],
@@ -140,7 +142,10 @@ export async function notePlaces(
   await writeDurably(join(dataDirectory, PLACES_FILE), `${JSON.stringify(places, null, 2)}\n`);
 }
 
-/** `tablespace_map` of a backup, which PostgreSQL would follow to the original's files, becomes a note. */
+/**
+ * Replaces a backup's `tablespace_map` with PLACES_FILE. PostgreSQL would otherwise link to the
+ * original server's files.
+ */
 export async function adoptMap(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, MAP_FILE);
   const text = await readText(path);
@@ -149,7 +154,10 @@ export async function adoptMap(dataDirectory: string): Promise<void> {
   await rm(path);
 }
 
-/** The same from its text (xlogbackup.c: a number, a blank and the place in each line). */
+/**
+ * Writes PLACES_FILE from the text of a `tablespace_map`, where each line has an OID, a space and a
+ * location (xlogbackup.c).
+ */
 export async function noteMap(dataDirectory: string, text: string): Promise<void> {
   const places = [...text.matchAll(/^(\d+) ((?:\\[^]|[^\\\n])+)$/gm)].flatMap(
     ([, oid = '', location = '']) =>
@@ -158,7 +166,7 @@ export async function noteMap(dataDirectory: string, text: string): Promise<void
   if (places.length > 0) await notePlaces(dataDirectory, places);
 }
 
-/** Those that are not known yet. */
+/** Adds entries to PLACES_FILE, replacing any with the same OID. */
 export async function addPlaces(
   dataDirectory: string,
   places: readonly Tablespace[],
@@ -174,7 +182,7 @@ async function readPlaces(dataDirectory: string): Promise<readonly Tablespace[]>
   return text === null ? [] : (JSON.parse(text) as readonly Tablespace[]);
 }
 
-/** `16400`, a link or a directory, and the one that is about to take its place. */
+/** Paths of a `pg_tblspc` entry (a symlink or a directory) and of its temporary replacements. */
 const namesOf = (dataDirectory: string, oid: string): Record<'own' | 'files' | 'link', string> => {
   const own = join(dataDirectory, LINKS, oid);
   return { own, files: `${own}.files`, link: `${own}.link` };
@@ -202,7 +210,7 @@ async function putOut(dataDirectory: string, { oid, location }: Tablespace): Pro
   const kind = await kindOf(own);
   const isHalfIn = (await kindOf(files)) !== null;
   const isHalfOut = (await kindOf(link)) !== null;
-  // It was dropped since, or is where it belongs.
+  // The tablespace was dropped or is already at its location.
   if (!isHalfIn && !isHalfOut && kind !== 'directory') return;
   if (!isHalfOut && kind !== 'link') await symlink(location, link);
   await mkdir(location, { recursive: true, mode: 0o700 });
@@ -213,7 +221,7 @@ async function putOut(dataDirectory: string, { oid, location }: Tablespace): Pro
   if (kind !== 'link') await rename(link, own);
 }
 
-/** What is in the way belongs to no data directory: it is set aside, not deleted. */
+/** An existing target belongs to no data directory. It is renamed rather than deleted. */
 async function moveFiles(from: string, to: string): Promise<void> {
   const names = (await readdir(from).catch(ifMissing([]))).filter(isTablespaceFolder);
   for (const name of names) {
@@ -239,8 +247,8 @@ async function kindOf(path: string): Promise<'link' | 'directory' | null> {
 }
 
 /**
- * What lies in another volume cannot go along with the data: a copy would not have it, or share it with
- * the original.
+ * Throws if a tablespace is outside the data volume. It cannot move with the data directory, so a
+ * copy would either lack it or share it with the original.
  */
 export async function refuseForeignTablespaces(
   dataDirectory: string,

@@ -1,4 +1,4 @@
-/** Looks at an upstream before this server follows it, or copies its data. */
+/** Checks an upstream before this server streams from it or clones it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, type ClientConfig } from 'pg';
 import { OperatingError } from '../../core/errors';
@@ -19,7 +19,7 @@ import {
 } from './upstream-sql';
 
 const TIMEOUT_MS = 5000;
-/** Sizes are read file by file. */
+/** Allows for size queries, which stat every file. */
 const SLOW_TIMEOUT_MS = 60_000;
 /** Longer than the checkpoint after a promotion may take (`checkpoint_timeout`, 5 minutes). */
 const CHECKPOINT_MAX_MS = 6 * 60_000;
@@ -28,12 +28,14 @@ const PROMOTED_POLL_MS = 20;
 const CHECKPOINT_POLL_MS = 200;
 const DUPLICATE_OBJECT = '42710';
 const INVALID_PASSWORD = '28P01';
-/** A primary that was just made sets its roles in its first moments. */
+/**
+ * How long to retry a rejected password. A new primary sets up its roles shortly after starting.
+ */
 const ROLES_MAX_MS = 5000;
 const ROLES_POLL_MS = 100;
 
 export interface UpstreamSeen extends Lineage {
-  /** How far its WAL is on disk. */
+  /** The upstream's WAL flush LSN. */
   readonly lsn: Lsn;
 }
 
@@ -43,8 +45,8 @@ export interface UpstreamSize {
 }
 
 /**
- * Refuses an upstream with another system identifier, and makes this server's slot on it, if it has one, so that
- * the WAL from the copy's start on is kept (manual: "Streaming Replication Protocol").
+ * Verifies the upstream's system identifier and creates this server's slot there, if it uses one,
+ * so that WAL is retained from the start of the clone (manual: "Streaming Replication Protocol").
  */
 export async function prepareUpstream(upstream: Upstream, password: string): Promise<void> {
   const deadlineMs = performance.now() + ROLES_MAX_MS;
@@ -73,8 +75,8 @@ async function reserveSlot(upstream: Upstream, password: string): Promise<void> 
 }
 
 /**
- * The upstream's timelines and position: a few milliseconds. Refuses one that is a standby itself:
- * where the WAL of a server that is still to be promoted will go on is not known.
+ * Returns the upstream's timeline history and LSN, which takes a few milliseconds. Throws if the
+ * upstream is still a standby, because its timeline switch point is unknown until it is promoted.
  */
 export async function lookAtUpstream(upstream: Upstream, password: string): Promise<UpstreamSeen> {
   return await connected(forReplication(upstream, password), async (client) => {
@@ -87,8 +89,8 @@ export async function lookAtUpstream(upstream: Upstream, password: string): Prom
 }
 
 /**
- * Where a primary's timeline has begun, as the text of its history file; null: it is the first one. One that
- * is being promoted is waited for.
+ * Returns the primary's timeline history file, or null on timeline 1. Waits briefly for a promotion
+ * in progress.
  */
 export async function historyOfUpstream(
   upstream: Upstream,
@@ -106,7 +108,7 @@ export async function historyOfUpstream(
   });
 }
 
-/** The database in which this server's role may look at the upstream, as pg_rewind does. */
+/** Returns the upstream database that the replication role can use, for example for pg_rewind. */
 export async function openDatabase(upstream: Upstream, password: string): Promise<string> {
   return await connected(inDatabase(upstream, password), async (client) => {
     return await Promise.resolve(client.database ?? '');
@@ -121,7 +123,7 @@ export async function sizeOfUpstream(upstream: Upstream, password: string): Prom
   });
 }
 
-/** The directories in which the upstream has tablespaces. */
+/** Returns the upstream's tablespace locations. */
 export async function tablespacesOfUpstream(
   upstream: Upstream,
   password: string,
@@ -132,7 +134,7 @@ export async function tablespacesOfUpstream(
   });
 }
 
-/** Whether the upstream has a segment of WAL, on its timeline or a later one. */
+/** Whether the upstream has the WAL segment, on the given timeline or a later one. */
 export async function hasSegment(
   upstream: Upstream,
   password: string,
@@ -144,16 +146,18 @@ export async function hasSegment(
   });
 }
 
-/** Part of a segment of the upstream's. */
+/** Part of a WAL segment read from the upstream. */
 export interface UpstreamWal {
-  /** The same segment, perhaps on a later timeline: that holds what the upstream has made of it. */
+  /**
+   * The segment that was read. It may be on a later timeline, which supersedes the requested one.
+   */
   readonly segment: string;
   readonly bytes: Buffer;
-  /** Up to here the upstream's WAL is final. */
+  /** The upstream's WAL before this LSN can no longer change. */
   readonly endLsn: Lsn;
 }
 
-/** null: it does not have that segment. Throws when it is no primary. */
+/** Returns null if the upstream does not have the segment. Throws if it is not a primary. */
 export async function readUpstreamWal(
   upstream: Upstream,
   password: string,
@@ -172,7 +176,7 @@ export async function readUpstreamWal(
   });
 }
 
-/** Has the upstream close the segment in use. */
+/** Makes the upstream switch to a new WAL segment. */
 export async function closeSegmentOf(
   upstream: Upstream,
   password: string,
@@ -184,8 +188,8 @@ export async function closeSegmentOf(
 }
 
 /**
- * Returns when the upstream's last checkpoint is of its present timeline. The one after a promotion
- * takes its time (manual: `checkpoint_completion_target`).
+ * Waits until the upstream has completed a checkpoint on its current timeline. The first checkpoint
+ * after a promotion is spread and can be slow (manual: `checkpoint_completion_target`).
  */
 export async function awaitCheckpoint(upstream: Upstream, password: string): Promise<void> {
   const { timeline } = await lookAtUpstream(upstream, password);
@@ -203,7 +207,9 @@ async function checkpointTimeline(client: Client): Promise<number> {
   return rows[0]?.timeline ?? 0;
 }
 
-/** Under the name of a clone: the upstream would count any other one among its standbys. */
+/**
+ * Uses the clone application name so that the upstream does not count the connection as a standby.
+ */
 function forReplication(upstream: Upstream, password: string): ClientConfig {
   const replication = { replication: 'true' };
   return { ...connectionTo(upstream, password, CLONE_APPLICATION_NAME), ...replication };
@@ -253,7 +259,7 @@ async function connect(config: ClientConfig & Entrance): Promise<Client> {
   }
 }
 
-/** Nobody waits for the goodbye. */
+/** Closes the connection without waiting. */
 function leave(client: Client): void {
   void client.end().catch(() => undefined);
 }

@@ -1,8 +1,8 @@
-/** Statements that run on the server that this one follows, with the rights of its replication role. */
+/** SQL statements that run on the upstream as the replication role. */
 
 export const UPSTREAM_APPLICATION_NAME = 'pgswarm rejoin';
 
-/** With the functions that pg_rewind needs, too (`REPLICATION_FUNCTIONS`): no other right is asked for. */
+/** Uses only `REPLICATION_FUNCTIONS`, as pg_rewind does, so it needs no additional privileges. */
 export const UPSTREAM_SIZE = `
 select
   (select coalesce(sum(file.size), 0)
@@ -18,8 +18,9 @@ select
      from pg_ls_dir('pg_wal', true, false) name where length(name) = 24)::text as wal_bytes`;
 
 /**
- * A segment's place in the WAL is in the last 16 digits of its name, its timeline in the first 8. One
- * of a later timeline is sent in its place (walsender.c, `WalSndSegmentOpen`), an older one never.
+ * The first 8 digits of a segment name are the timeline and the last 16 the position. A WAL sender
+ * can substitute the segment from a later timeline, but never from an earlier one (walsender.c,
+ * `WalSndSegmentOpen`).
  */
 export const HAS_SEGMENT = `
 select exists (select from pg_ls_dir('pg_wal', true, false) name
@@ -27,8 +28,8 @@ select exists (select from pg_ls_dir('pg_wal', true, false) name
                   and name collate "C" >= $1) as found`;
 
 /**
- * Part of a segment, from the newest timeline that has one of that number, and how far the WAL was on
- * disk before it was read: what lies before does not change any more.
+ * Reads part of a segment from the newest timeline that has it. Also returns the flush LSN taken
+ * before the read; WAL before that LSN is final.
  */
 export const READ_WAL = `
 with here as materialized (select pg_current_wal_flush_lsn() as lsn)
@@ -43,9 +44,10 @@ select here.lsn::text as "endLsn", newest.name as segment,
 export const CHECKPOINT_TIMELINE = 'select timeline_id as timeline from pg_control_checkpoint()';
 
 /**
- * Where a copy of it has tablespaces: all that it has a link to. After a restore to a moment in the midst of
- * CREATE TABLESPACE, or right before it, there is one that the catalogue does not know, and pg_basebackup sends
- * it. One that was made within the data directory has a relative path.
+ * Lists the tablespace locations that a clone will contain. It reads the symlinks rather than the
+ * catalog, because recovery to a point during or just before CREATE TABLESPACE leaves an
+ * uncataloged symlink that pg_basebackup still sends. In-place tablespaces have relative paths and
+ * are excluded.
  */
 export const TABLESPACE_LOCATIONS = `
 select pg_tablespace_location(oid) as location

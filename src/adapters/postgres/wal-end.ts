@@ -1,7 +1,7 @@
 /**
- * How much WAL follows a position, found by a few reads and not by reading it. Every page says at
- * which position it was written (`XLogPageHeaderData.xlp_pageaddr` in access/xlog_internal.h). A
- * page of a recycled segment, renamed for future use, still says its old one.
+ * Measures the WAL after an LSN by binary search over page headers. Each page stores the address at
+ * which it was written (`XLogPageHeaderData.xlp_pageaddr` in access/xlog_internal.h), so unused
+ * pages of a recycled segment are recognizable by their old address.
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,11 +14,14 @@ const ADDRESS_BYTES = 8;
 
 interface Segments {
   readonly bytes: bigint;
-  /** Paths by number, each on its newest timeline. */
+  /** Paths by segment number, using the newest timeline for each. */
   readonly paths: ReadonlyMap<bigint, string>;
 }
 
-/** Bytes of WAL from `start` on, to a page exactly; null when the WAL is not there. */
+/**
+ * Returns the bytes from `start` to the end of the last written page, or null if the WAL is
+ * missing.
+ */
 export async function walBytesFrom(walDirectory: string, start: Lsn): Promise<number | null> {
   const segments = await listSegments(walDirectory);
   if (segments === null) return null;
@@ -51,7 +54,7 @@ async function listSegments(walDirectory: string): Promise<Segments | null> {
   return { bytes, paths };
 }
 
-/** The first page that cannot be there: its segment is missing. */
+/** Returns the first page of the first missing segment, the upper bound for the search. */
 function pageBehind({ bytes, paths }: Segments, start: bigint): bigint {
   let segment = start / bytes;
   while (paths.has(segment)) segment += 1n;

@@ -1,8 +1,8 @@
 /**
- * The end of a WAL record, as replay counts it. A record starts with its total length (uint32,
- * `XLogRecord.xl_tot_len` in access/xlogrecord.h); its bytes run on behind a header at the start of
- * every page, and the end is rounded up to 8 bytes (access/xlog_internal.h; xlogreader.c,
- * `NextRecPtr`). The same in all versions that pgswarm supports.
+ * Computes the end LSN of a WAL record as replay does. A record starts with its total length
+ * (uint32, `XLogRecord.xl_tot_len` in access/xlogrecord.h) and continues after the header of each
+ * page it spans. The end is rounded up to 8 bytes (access/xlog_internal.h; xlogreader.c,
+ * `NextRecPtr`). This holds for all supported versions.
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,7 +21,9 @@ export interface WalPlace {
   readonly segmentBytes: number;
 }
 
-/** Where the record at `start` ends; null when its segment is not in the directory. */
+/**
+ * Returns the end LSN of the record at `start`, or null if the segment or the record is missing.
+ */
 export async function recordEnd(
   walDirectory: string,
   place: WalPlace,
