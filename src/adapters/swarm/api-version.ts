@@ -1,12 +1,14 @@
-/** In which version of its API a Docker is spoken to. */
+/** Negotiates the Docker API version. */
 import type Dockerode from 'dockerode';
 import { OperatingError } from '../../core/errors';
 import { isLaterVersion } from '../../core/versions';
 
-/** Written against this one; Engine 20.10 speaks it, and so do later ones for as long as they can. */
+/**
+ * The version this code targets. Engine 20.10 and later support it, unless their minimum is higher.
+ */
 const OURS = '1.41';
 
-/** The oldest one that both speak: what a later one changes is not relied on. */
+/** Chooses the oldest version that both sides support, to avoid depending on later changes. */
 export const commonVersion = (minimum: unknown): string =>
   typeof minimum === 'string' &&
   /^\d+\.\d+$/.test(minimum) &&
@@ -14,7 +16,7 @@ export const commonVersion = (minimum: unknown): string =>
     ? minimum
     : OURS;
 
-/** Docker tells everybody which versions it speaks (`GET /version`); asked once for each connection. */
+/** Queries the supported versions (`GET /version`) once per client. */
 export class ApiVersion {
   readonly #modem: Dockerode['modem'];
   #agreed: Promise<void> | null = null;
@@ -23,7 +25,10 @@ export class ApiVersion {
     this.#modem = modem;
   }
 
-  /** Calls name the version from here on. A Docker that cannot be asked fails at the call itself. */
+  /**
+   * Sets the version for subsequent calls. If Docker is unreachable, the call that follows reports
+   * the error.
+   */
   async agree(signal?: AbortSignal): Promise<void> {
     this.#agreed ??= this.#ask(signal);
     await this.#agreed;
@@ -35,9 +40,10 @@ export class ApiVersion {
       const bounds = signal === undefined ? {} : { abortSignal: signal };
       this.#modem.dial({ ...options, ...bounds }, (error, answer) => {
         const hasAnswered = error === null || (error as { statusCode?: number }).statusCode != null;
-        // Nobody was there: whoever calls next asks again.
+        // Docker did not respond, so retry on the next call.
         if (!hasAnswered) this.#agreed = null;
-        // The way there is closed, as with a host key that ssh refuses: nobody is asked a second time.
+        // The transport failed (ssh rejected a host key, for example). Fail now instead of
+        // connecting again.
         if (error instanceof OperatingError) reject(error);
         resolve(hasAnswered ? (answer as Version | null)?.MinAPIVersion : null);
       });

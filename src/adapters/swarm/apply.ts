@@ -1,6 +1,6 @@
 /**
- * Does one step. Each is idempotent: what exists already or has changed in the meantime is `stale`,
- * so that the controller looks again, and what is gone already is removed.
+ * Applies one step to Swarm. Steps are idempotent. If an object already exists or has changed, a
+ * `stale` error makes the controller observe again. Removing a missing object succeeds.
  */
 import { differences } from '../../core/swarm/diff';
 import { OperatingError } from '../../core/errors';
@@ -25,10 +25,10 @@ import { type Docker } from './docker';
 import { hasCode } from './errors';
 import { removeVolumes } from './volumes';
 
-/** The value behind a secret of a cluster; null while it cannot be derived. */
+/** Returns the value of a cluster secret, or null if it cannot be derived yet. */
 export type SecretValue = (secret: SecretDesired) => string | null;
 
-/** Swarm's part of a service update takes longer than other calls when a registry is asked. */
+/** Service calls take longer than others if Swarm contacts a registry. */
 const SERVICE_TIMEOUT_MS = 15_000;
 
 export async function applyStep(
@@ -63,7 +63,7 @@ async function createNetwork(docker: Docker, network: NetworkDesired): Promise<v
       Name: network.name,
       CheckDuplicate: true,
       Driver: 'overlay',
-      // Containers outside of Swarm may use the database, too.
+      // Allow standalone containers to connect to the database.
       Attachable: true,
       ...(network.subnet === undefined ? {} : { IPAM: { Config: [{ Subnet: network.subnet }] } }),
       Options: network.options ?? {},
@@ -77,7 +77,7 @@ async function createSecret(
   { name, cluster, purpose }: SecretDesired,
   value: string | null,
 ): Promise<void> {
-  // The name was decided from a fingerprint; another value under it would never be noticed again.
+  // The name contains the value's fingerprint. A mismatch could never be detected after creation.
   if (value === null || name !== secretName(cluster, purpose, markOf(purpose, value))) {
     const text = `The secret ${name} was decided for another key than the present one.`;
     throw new OperatingError('stale', 'StaleSecret', text);
@@ -108,7 +108,7 @@ async function updateService(
   const path = `/services/${id}`;
   const { Spec: seen } = (await docker.get(path)) as { readonly Spec: ServiceSpecDesired };
   const wanted = await withIds(docker, spec);
-  // Docker replaces the whole spec: what is not in it any more is gone.
+  // An update replaces the whole service spec, so omitted fields would be lost.
   const next = keepTheirs(wanted, seen);
   const isReplaced = differences(wanted, seen).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;
@@ -118,17 +118,20 @@ async function updateService(
 }
 
 /**
- * Without the header Swarm keeps those that the service has (null): they are not for another registry.
- * Others replace no container that runs.
+ * Returning null omits the header, so Swarm keeps the service's credentials. They are cleared if
+ * the registry changes. Changing credentials does not replace running containers.
  */
 const keptAuth = (before: string, after: string): string | null =>
   registryOf(before) === registryOf(after) ? null : NO_CREDENTIALS;
 
-/** A label of the service does not, unless it says what comes from the spec. */
+/** Service label changes do not replace the container, except for changes to FROM_SPEC_LABEL. */
 const replacesContainer = (difference: string): boolean =>
   !difference.startsWith('label ') || difference.includes(FROM_SPEC_LABEL);
 
-/** Whoever has chosen another log driver for the machine has chosen it for these containers, too. */
+/**
+ * Adds log rotation, unless the daemon is configured with a different log driver, which is then
+ * respected.
+ */
 async function withRotation(docker: Docker, spec: ServiceSpecDesired): Promise<ServiceSpecDesired> {
   const { LoggingDriver: usual } = (await docker.get('/info')) as {
     readonly LoggingDriver?: string;
@@ -161,7 +164,7 @@ interface SecretReference {
   readonly SecretName: string;
 }
 
-/** Docker finds networks by name, but a name may be that of several; secrets it wants by id. */
+/** Resolves names to ids. Network names can be ambiguous, and Docker requires ids for secrets. */
 async function withIds(docker: Docker, spec: ServiceSpecDesired): Promise<ServiceSpecDesired> {
   const { TaskTemplate: template } = spec;
   const references = (template.ContainerSpec['Secrets'] ?? []) as readonly SecretReference[];
@@ -210,7 +213,9 @@ async function secretId(docker: Docker, name: string): Promise<string> {
   return only(`secret ${name}`, ids);
 }
 
-/** Docker's name filter also finds names that only begin so; the caller has kept the exact ones. */
+/**
+ * Requires exactly one id. Callers must filter by exact name, since Docker also matches prefixes.
+ */
 function only(what: string, ids: readonly string[]): string {
   const [id, ...others] = ids;
   if (id !== undefined && others.length === 0) return id;

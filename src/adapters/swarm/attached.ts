@@ -1,4 +1,4 @@
-/** Which services of a Swarm use a network, apart from pgswarm's own. */
+/** Finds the services attached to a network, excluding those of pgswarm clusters. */
 import { CLUSTER_LABEL } from '../../core/names';
 import { type Docker } from './docker';
 import { type NetworkAnswer } from './observe';
@@ -13,7 +13,7 @@ interface ServiceAnswer {
   };
 }
 
-/** Their names, sorted; null: there is no such network. */
+/** Returns the sorted service names, or null if the network does not exist. */
 export async function attachedTo(
   docker: Docker,
   network: string,

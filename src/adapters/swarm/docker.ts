@@ -1,4 +1,4 @@
-/** Docker's HTTP API, one call at a time: bounded in time, with errors for people. */
+/** Client for Docker's HTTP API, with timeouts and readable errors. */
 import { readFileSync } from 'node:fs';
 import { type Agent } from 'node:http';
 import { join } from 'node:path';
@@ -15,22 +15,22 @@ import { SshAgent } from './ssh';
 /** A healthy manager answers in milliseconds; one without a Raft leader only after a long time. */
 const CALL_TIMEOUT_MS = 5_000;
 
-/** Every call over SSH logs in first, and somebody may have to type a passphrase or accept a key. */
+/** Every call over SSH logs in first, which may prompt the user for a passphrase or a host key. */
 const LOGIN_TIMEOUT_MS = 60_000;
 
 export interface CallOptions {
-  /** Maps as values, like `filters`, are written as JSON. */
+  /** Object values, such as `filters`, are encoded as JSON. */
   readonly query?: Readonly<Record<string, unknown>>;
   readonly body?: unknown;
   readonly timeoutMs?: number;
-  /** Header X-Registry-Auth; see `registryAuth`. null: none. */
+  /** The X-Registry-Auth header (see `registryAuth`), or null to omit it. */
   readonly registryAuth?: string | null;
 }
 
 type Method = 'GET' | 'POST' | 'DELETE';
 
 export class Docker {
-  /** For messages. */
+  /** Used in error messages. */
   readonly address: string;
   readonly #modem: Dockerode['modem'];
   readonly #version: ApiVersion;
@@ -55,14 +55,14 @@ export class Docker {
     return this.#call('DELETE', path, options);
   }
 
-  /** An answer that goes on, like `/events`; ends when `signal` is aborted. */
+  /** Opens a streaming response, such as `/events`. Abort `signal` to close it. */
   async stream(path: string, options: CallOptions & { signal: AbortSignal }): Promise<Readable> {
     return (await this.#dial('GET', path, { ...options, isStream: true })) as Readable;
   }
 
   /**
-   * A request that takes long and is told about meanwhile, like `/build`, with a tar as its body or without
-   * one; ends when `signal` is aborted.
+   * Posts a long-running request that streams progress, such as `/build`, with an optional tar
+   * body. Abort `signal` to cancel it.
    */
   async converse(
     path: string,
@@ -100,7 +100,7 @@ export class Docker {
       this.#modem.dial(
         {
           method,
-          // The question mark is how docker-modem is told that there may be a query.
+          // docker-modem only appends the query if the path contains a question mark.
           path: `${path}?`,
           options: { _query: options.query ?? {}, _body: options.body ?? {} },
           ...(registryAuth === null ? {} : { authconfig: { base64: registryAuth } }),
@@ -120,12 +120,12 @@ export class Docker {
 
 const SUCCESS = { 200: true, 201: true, 202: true, 204: true };
 
-/** A connection to the Docker of this environment. Nothing is sent yet. */
+/** Creates a client for the Docker daemon selected by the environment. Does not connect yet. */
 export function openDocker(): Docker {
   return new Docker(findDocker());
 }
 
-/** Refuses, with what to do, unless this Docker is a manager of a Swarm. */
+/** Throws an error with a hint unless the daemon is a Swarm manager. */
 export async function requireManager(docker: Docker): Promise<void> {
   const info = (await docker.get('/info')) as {
     Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
@@ -142,19 +142,19 @@ export async function requireManager(docker: Docker): Promise<void> {
   throw new OperatingError('refused', 'SwarmInactive', text);
 }
 
-/** docker-modem takes an agent, too; its types do not say so. */
+/** docker-modem accepts an agent, although its type definitions omit it. */
 type Connection = Dockerode.DockerOptions & { readonly agent?: Agent };
 
-/** Dockerode's options for the Docker of this environment. */
+/** Converts a Docker endpoint to dockerode options. */
 export function connectionOf({ address, certificates }: DockerEndpoint): Connection {
   const url = new URL(address);
-  // Named even where undefined: docker-modem would take the missing ones from the environment.
+  // Set these explicitly, or docker-modem would take defaults from the environment.
   const common = { host: undefined, port: undefined, socketPath: undefined };
   switch (url.protocol) {
     case 'unix:':
       return { ...common, socketPath: url.pathname };
     case 'ssh:':
-      // The host is a word for HTTP; where it leads is the agent's business.
+      // The host is a placeholder for HTTP. The agent determines the actual destination.
       return {
         ...common,
         protocol: 'http',

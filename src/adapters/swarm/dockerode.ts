@@ -1,12 +1,12 @@
 /**
- * dockerode without the gRPC server and the SSH client that it loads for builds and `ssh://`.
- * pgswarm uses neither (`ssh.ts` calls the machine's own `ssh`), and loading them takes a third of
- * the processor time of a short command, and memory for as long as an operator runs.
+ * Loads dockerode without the gRPC server and SSH client that it imports for builds and `ssh://`.
+ * pgswarm uses neither (`ssh.ts` runs the system's `ssh`). Loading them takes a third of a short
+ * command's CPU time and occupies memory for an operator's lifetime.
  */
 import { createRequire, Module } from 'node:module';
 import type Dockerode from 'dockerode';
 
-/** By the module that asks for them. */
+/** Pairs of importing package and unused dependency. */
 const UNUSED = [
   ['dockerode', '@grpc/grpc-js'],
   ['dockerode', '@grpc/proto-loader'],
@@ -14,11 +14,11 @@ const UNUSED = [
 ] as const;
 
 export const DockerClient = withoutUnused(
-  // eslint-disable-next-line @typescript-eslint/no-require-imports -- only now, with the others out of the way
+  // eslint-disable-next-line @typescript-eslint/no-require-imports -- must load after the stubs are installed
   () => require('dockerode') as typeof Dockerode,
 );
 
-/** Puts an empty module in the place of each unused one while `load` runs; others get the real one. */
+/** Stubs the unused modules while `load` runs. Later imports get the real modules. */
 function withoutUnused<T>(load: () => T): T {
   const empty = UNUSED.map(fileOf).filter((file) => file !== null && !(file in require.cache));
   for (const file of empty as string[]) {
@@ -28,13 +28,13 @@ function withoutUnused<T>(load: () => T): T {
     return load();
   } finally {
     for (const file of empty as string[]) {
-      // eslint-disable-next-line @typescript-eslint/no-dynamic-delete -- the cache is Node's
+      // eslint-disable-next-line @typescript-eslint/no-dynamic-delete -- require.cache is keyed by file name
       delete require.cache[file];
     }
   }
 }
 
-/** null where this version of the library has no need of it. */
+/** Returns null if the installed version of the library does not have this dependency. */
 function fileOf([parent, name]: (typeof UNUSED)[number]): string | null {
   try {
     const dockerode = createRequire(require.resolve('dockerode'));

@@ -1,7 +1,7 @@
 /**
- * Where Docker is, found as the `docker` command finds it: DOCKER_HOST, else DOCKER_CONTEXT, else
- * the current context of `~/.docker/config.json`, else the default socket.
- * (Docker CLI manual, "Docker contexts"; a context's folder is the SHA-256 of its name.)
+ * Locates the daemon as the `docker` command does, trying DOCKER_HOST, DOCKER_CONTEXT, the current
+ * context in `~/.docker/config.json`, and finally the default socket. A context's directory is
+ * named after the SHA-256 of its name (Docker CLI manual, "Docker contexts").
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ export interface DockerEndpoint {
   readonly certificates: string | null;
 }
 
-/** Whether nobody on the way to it can read along. */
+/** Whether the connection is protected against eavesdropping. */
 export const isPrivate = ({ address, certificates }: DockerEndpoint): boolean =>
   certificates !== null || /^(unix|ssh):/.test(address);
 

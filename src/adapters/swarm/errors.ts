@@ -1,6 +1,6 @@
 /**
- * What Docker's errors mean. The daemon passes Swarm's gRPC errors on as text with status 500, so
- * that the status alone does not say enough: first match in the table wins.
+ * Classifies Docker errors. The HTTP status is not sufficient, because the daemon returns Swarm's
+ * gRPC errors as text with status 500. The first matching rule wins.
  */
 import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
 
@@ -10,7 +10,7 @@ interface ErrorRule {
   readonly status?: number;
   readonly message?: RegExp;
   readonly errno?: readonly string[];
-  /** What the user can do; empty when nothing. */
+  /** A hint for the user, or an empty string. */
   readonly remedy: string;
 }
 
@@ -82,10 +82,13 @@ const RULES: readonly ErrorRule[] = [
   { code: 'SwarmError', kind: 'transient', message: /rpc error/, remedy: '' },
 ];
 
-/** Not in the table: trying again is the safer guess, and the controller bounds it. */
+/**
+ * Unknown errors count as transient. Retrying is the safer default, and the controller limits
+ * retries.
+ */
 const UNKNOWN: ErrorRule = { code: 'DockerError', kind: 'transient', remedy: '' };
 
-/** Translates what docker-modem threw while `attempt` was tried on the daemon at `address`. */
+/** Converts a docker-modem error. `attempt` describes the operation and `address` the daemon. */
 export function dockerError(error: unknown, attempt: string, address: string): OperatingError {
   if (error instanceof OperatingError) return error;
   const facts = factsOf(error);
@@ -95,7 +98,6 @@ export function dockerError(error: unknown, attempt: string, address: string): O
   return new OperatingError(rule.kind, rule.code, text, error);
 }
 
-/** Whether an error is an operating error of this code. */
 export function hasCode(error: unknown, code: string): boolean {
   return error instanceof OperatingError && error.code === code;
 }
@@ -106,7 +108,7 @@ interface ErrorFacts {
   readonly message: string;
 }
 
-/** docker-modem puts the status into a field and Docker's own sentence into `json.message`. */
+/** docker-modem stores the HTTP status in `statusCode` and Docker's message in `json.message`. */
 function factsOf(error: unknown): ErrorFacts {
   const fields = (typeof error === 'object' && error !== null ? error : {}) as {
     statusCode?: number;

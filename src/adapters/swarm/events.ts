@@ -1,6 +1,6 @@
 /**
- * Docker's events, as a hint to look again. Nothing depends on them: one may be lost, and after
- * every new connection the caller is told to look at everything.
+ * Watches Docker events, which are only hints to observe Swarm again. Events may be lost, so after
+ * every reconnection the caller is told to refresh everything.
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -8,13 +8,15 @@ import { type Docker } from './docker';
 import { ignoreAbort } from '../abort';
 
 export interface Changed {
-  /** `service`, `node`, `network`, `secret`, `config`; `connection` when any of them may have. */
+  /**
+   * `service`, `node`, `network`, `secret` or `config`; `connection` if anything may have changed.
+   */
   readonly type: string;
   readonly name: string;
 }
 
 const RECONNECT_AFTER_MS = 1_000;
-/** Only a manager has these; events of its own containers are not asked for. */
+/** Swarm-scoped events, which only managers emit. Local container events are excluded. */
 const FILTERS = { scope: ['swarm'], type: ['service', 'node', 'network', 'secret', 'config'] };
 
 /** Calls back until the returned function is called. */
@@ -38,7 +40,7 @@ async function follow(
         if (what !== null) changed(what);
       }
     } catch {
-      // Docker is restarting, or Swarm has no leader; calls that matter say so themselves.
+      // Docker is restarting or Swarm has no leader. Other API calls will report the error.
     }
     await pause(RECONNECT_AFTER_MS, undefined, { signal }).catch(ignoreAbort);
   }

@@ -1,6 +1,6 @@
 /**
- * What `pgswarm doctor` asks of Docker. Every question is for itself: one that is not answered leaves
- * the others alone. All of them only read (Docker API v1.41).
+ * Read-only Docker queries for `pgswarm doctor` (Docker API v1.41). Failures are recorded per
+ * query, so that the other results remain available.
  */
 import { CLUSTER_LABEL, OPERATOR_SERVICE, ROOT_KEY_SECRET } from '../../core/names';
 import {
@@ -22,16 +22,16 @@ import { type Docker } from './docker';
 import { hasCode } from './errors';
 import { networkSeen, nodeSeen, type NetworkAnswer, type NodeAnswer } from './observe';
 
-/** What Docker and the machine below it tell; the rest is in the store, or with the operators. */
+/** The data from Docker and its host. The rest comes from the store and the operators. */
 export type SwarmExamined = Omit<Examined, 'clusters' | 'operator'>;
 
-/** Reading is all that is done. */
+/** Restricts this module to read-only calls. */
 export type Reader = Pick<Docker, 'get'>;
 
-/** A manager without a Raft leader takes 20 s to say so. */
+/** A manager takes 20 s to report that it has no Raft leader. */
 const PATIENCE_MS = 25_000;
 
-/** The answer, or why there is none: also when it is not what it should be. */
+/** Returns the result, or the error message if the query fails or its response is malformed. */
 export async function answerOf<T>(ask: () => Promise<T>): Promise<Answer<T>> {
   try {
     return { value: await ask() };
@@ -73,7 +73,7 @@ async function askSwarm(docker: Reader): Promise<OfSwarm> {
   return { nodes, networks, services, tasks };
 }
 
-// ── the Docker that is asked ─────────────────────────────────────────────────────────────────
+// ── the connected daemon ─────────────────────────────────────────────────────────────────────
 
 interface InfoAnswer {
   readonly Name: string;
@@ -121,7 +121,10 @@ async function askInfo(docker: Reader): Promise<Info> {
 const textOf = (text: string | undefined): string | null =>
   text === undefined || text === '' ? null : text;
 
-/** It was read between question and answer: only what lies outside of that is a difference. */
+/**
+ * Returns how far the daemon's clock is ahead. It was read between request and response, so only a
+ * time outside that interval counts as skew.
+ */
 export function aheadBy(theirsMs: number, askedMs: number, answeredMs: number): number | null {
   if (Number.isNaN(theirsMs)) return null;
   if (theirsMs > answeredMs) return theirsMs - answeredMs;
@@ -149,7 +152,7 @@ async function askContainers(docker: Reader): Promise<readonly ContainerExamined
       return {
         name: names[0]?.replace(/^\//, '') ?? id,
         service,
-        // One for IPv4 and one for IPv6.
+        // Docker lists each port twice, for IPv4 and IPv6.
         ports: [...new Set(published)],
         log: isOurs ? await askLog(docker, id) : null,
       };
@@ -170,7 +173,7 @@ async function askLog(docker: Reader, id: string): Promise<LogExamined | null> {
     const { Type: driver, Config: options } = host.LogConfig;
     return { driver, sizeMax: options?.['max-size'] ?? null };
   } catch (error) {
-    if (hasCode(error, 'NotFound')) return null; // It has ended meanwhile.
+    if (hasCode(error, 'NotFound')) return null; // The container was just removed.
     throw error;
   }
 }
@@ -192,7 +195,7 @@ function nodeExamined(node: NodeDetails): NodeExamined {
   const kind = [platform?.OS, platform?.Architecture].filter(Boolean).join('/');
   return {
     ...seen,
-    // One that has never reported has none yet.
+    // A node has no hostname until it first reports.
     hostname: textOf(seen.hostname) ?? seen.id,
     reachability: seen.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
     engineVersion: textOf(engine?.EngineVersion),
@@ -240,7 +243,7 @@ interface ServiceDetails {
     };
     readonly EndpointSpec?: { readonly Ports?: readonly PortAnswer[] | null };
   };
-  /** With the ports that Swarm has chosen itself. */
+  /** Includes the ports that Swarm assigned automatically. */
   readonly Endpoint?: { readonly Ports?: readonly PortAnswer[] | null };
   readonly UpdateStatus?: { readonly State?: string } | null;
 }
@@ -263,7 +266,7 @@ function serviceExamined(service: ServiceDetails): ServiceExamined {
   };
 }
 
-/** As manifests/pgswarm.yaml starts it, under whatever name. */
+/** Recognizes an operator service as defined in manifests/pgswarm.yaml, regardless of its name. */
 function isOperator({
   TaskTemplate: { ContainerSpec: container },
 }: ServiceDetails['Spec']): boolean {

@@ -1,4 +1,4 @@
-/** The images of one Docker: built, fetched, sent, and carried from one to another. */
+/** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
 import { type DockerMessage } from '../../core/building/progress';
 import { NO_CREDENTIALS } from '../registry-credentials';
@@ -6,10 +6,13 @@ import { type Docker } from './docker';
 import { dockerError, hasCode } from './errors';
 
 export interface ImageSeen {
-  /** When it was made. With the layers it tells an image apart: ids differ from store to store. */
+  /**
+   * Creation time. Together with the layers it identifies an image, as ids differ between image
+   * stores.
+   */
   readonly createdAt: string;
   readonly layers: readonly string[];
-  /** Variables of its containers. */
+  /** The image's environment variables. */
   readonly environment: readonly string[];
 }
 
@@ -17,31 +20,31 @@ export interface Build {
   readonly name: string;
   /** A tar with a Dockerfile in it. */
   readonly context: Readable;
-  /** For the `ARG`s of the Dockerfile. */
+  /** Values for the Dockerfile's `ARG` instructions. */
   readonly values: Readonly<Record<string, string>>;
   /** As for `docker build --network`; absent: Docker's default. */
   readonly network?: string;
 }
 
-/** What Docker tells meanwhile. An error that comes in a message is for whoever reads them. */
+/** Docker's progress messages. The consumer must check them for errors. */
 export type Messages = AsyncIterable<DockerMessage>;
 
 export class Images {
   readonly #docker: Docker;
   readonly #signal: AbortSignal;
 
-  /** `signal` ends whatever takes long. */
+  /** `signal` cancels long-running operations. */
   constructor(docker: Docker, signal: AbortSignal) {
     this.#docker = docker;
     this.#signal = signal;
   }
 
-  /** Of this Docker, for messages. */
+  /** The daemon's address, for messages. */
   get address(): string {
     return this.#docker.address;
   }
 
-  /** null: there is none of this name. */
+  /** Returns null if the image does not exist. */
   async find(name: string): Promise<ImageSeen | null> {
     try {
       const seen = (await this.#docker.get(`/images/${name}/json`)) as ImageAnswer;
@@ -67,12 +70,14 @@ export class Images {
   async *push(name: string, registryAuth: string | null): Messages {
     const tag = /:([^:/]+)$/.exec(name)?.[1] ?? 'latest';
     const path = `/images/${name.replace(/:[^:/]+$/, '')}/push`;
-    // Docker wants the header also from those who have nothing to say in it.
+    // Docker requires the header even for an anonymous push.
     const auth = registryAuth ?? NO_CREDENTIALS;
     yield* this.#told(path, { query: { tag }, registryAuth: auth });
   }
 
-  /** Puts an image of another Docker into this one, under the same name; `sent` is told how much. */
+  /**
+   * Copies an image from another daemon, keeping its name. `sent` receives the running byte count.
+   */
   async *load(name: string, from: Images, sent: (bytes: number) => void): Messages {
     const image = await from.#docker.stream(`/images/${name}/get`, { signal: from.#signal });
     const body = Readable.from(counted(image, sent), { objectMode: false });
@@ -83,7 +88,7 @@ export class Images {
     }
   }
 
-  /** Names of the nodes of its Swarm, and which of them it is itself. Refuses unless it is a manager. */
+  /** Returns the Swarm's nodes and this daemon's node id. Throws unless the daemon is a manager. */
   async nodes(): Promise<{ readonly own: string; readonly all: readonly NodeOfSwarm[] }> {
     const [info, nodes] = await Promise.all([
       this.#docker.get('/info') as Promise<{ readonly Swarm?: { readonly NodeID?: string } }>,
@@ -121,7 +126,7 @@ export interface NodeOfSwarm {
   readonly name: string;
 }
 
-/** One JSON object in each line. */
+/** Parses newline-delimited JSON. */
 async function* messagesIn(answer: Readable): Messages {
   let begun = '';
   for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
@@ -132,7 +137,7 @@ async function* messagesIn(answer: Readable): Messages {
   if (begun.trim() !== '') yield JSON.parse(begun) as DockerMessage;
 }
 
-// ── Docker's answers ─────────────────────────────────────────────────────────────────────────────
+// ── Docker API responses ─────────────────────────────────────────────────────────────────────────
 
 interface ImageAnswer {
   readonly Created?: string;

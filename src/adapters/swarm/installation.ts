@@ -1,4 +1,4 @@
-/** The operator's service, network and root key in a Swarm: looked at, made and changed. */
+/** Inspects, creates and updates the operator's service, network and root key. */
 import { OperatingError } from '../../core/errors';
 import { isLocal, withTag } from '../../core/swarm/image-name';
 import { type ImageChosen } from '../../core/installation/choices';
@@ -18,22 +18,25 @@ import { requireManager, type Docker } from './docker';
 import { hasCode } from './errors';
 import { ensureRootKey } from './root-key';
 
-/** A registry is asked by way of the manager. */
+/** Timeout for registry queries, which go through the manager. */
 const REGISTRY_TIMEOUT_MS = 15_000;
-/** As long as for the services of a cluster. */
+/** The same timeout as for cluster services. */
 const SERVICE_TIMEOUT_MS = 15_000;
 
 export class Installation {
   readonly #docker: Docker;
   readonly #isPrivate: boolean;
 
-  /** `isPrivate`: nobody on the way to this Docker can read along. */
+  /** `isPrivate` is true if the connection to Docker is protected against eavesdropping. */
   constructor(docker: Docker, isPrivate: boolean) {
     this.#docker = docker;
     this.#isPrivate = isPrivate;
   }
 
-  /** null: there is none. Refuses unless this Docker is a manager. */
+  /**
+   * Returns the operator service, or null if it does not exist. Throws unless the daemon is a
+   * manager.
+   */
   async service(): Promise<ServiceSeen | null> {
     await requireManager(this.#docker);
     try {
@@ -50,8 +53,9 @@ export class Installation {
   }
 
   /**
-   * Id of the root key, which is made if there is none. Where others might read it on its way, the
-   * leading operator makes it, through the socket of its own node: undefined.
+   * Returns the id of the root key secret, creating it if necessary. The key is never sent over an
+   * unprotected connection. In that case the result is undefined, and the leading operator creates
+   * the key through its local socket.
    */
   async rootKey(secrets: Secrets): Promise<string | undefined> {
     const existing = secrets[ROOT_KEY_SECRET];
@@ -59,21 +63,27 @@ export class Installation {
     return await ensureRootKey(this.#docker);
   }
 
-  /** Of the servers of all clusters. */
+  /** Returns the images used by the services of all clusters. */
   async serverImages(): Promise<readonly string[]> {
     const query = { filters: { label: [CLUSTER_LABEL] } };
     const all = (await this.#docker.get('/services', { query })) as readonly ServiceAnswer[];
     return all.map(({ Spec: spec }) => spec.TaskTemplate.ContainerSpec.Image);
   }
 
-  /** Its id. `docker stack rm pgswarm` takes it away, too. */
+  /**
+   * Stores registry credentials and returns the secret's id. `docker stack rm pgswarm` removes the
+   * secret.
+   */
   async keepLogin({ name, text }: LoginSecret): Promise<string> {
     const body = { Name: name, Labels: STACK, Data: Buffer.from(text).toString('base64') };
     const { ID: id } = (await this.#docker.post('/secrets/create', { body })) as { ID: string };
     return id;
   }
 
-  /** Those that neither the operators have, nor those from before, to whom Swarm can go back. */
+  /**
+   * Removes the registry secrets that neither the operator service's current spec nor its rollback
+   * spec uses.
+   */
   async forgetLogins(): Promise<void> {
     const path = `/services/${OPERATOR_SERVICE}`;
     const { Spec: spec, PreviousSpec: before } = (await this.#docker.get(path)) as ServiceAnswer;
@@ -83,11 +93,13 @@ export class Installation {
     }
   }
 
-  /** Refuses where it is there with another MTU, which cannot be changed. */
+  /**
+   * Creates the control network. Throws if it exists with a different MTU, which cannot be changed.
+   */
   async ensureNetwork(mtu?: number): Promise<void> {
     const query = { filters: { name: [CONTROL_NETWORK], scope: ['swarm'] } };
     const found = (await this.#docker.get('/networks', { query })) as readonly NetworkAnswer[];
-    // Docker's filter also finds names that only contain it.
+    // Docker's name filter also matches substrings.
     const network = found.find(({ Name: name }) => name === CONTROL_NETWORK);
     if (network !== undefined) {
       refuseOther(mtu, network.Options?.[MTU_OPTION] ?? '1500');
@@ -105,7 +117,7 @@ export class Installation {
     await this.#docker.post('/services/create', options);
   }
 
-  /** Refuses with `stale` when somebody else has changed it since it was looked at. */
+  /** Throws a `stale` error if the service has changed since it was read. */
   async update(
     { id, version }: ServiceSeen,
     spec: ServiceSpec,
@@ -131,7 +143,10 @@ export class Installation {
     }));
   }
 
-  /** What a registry has under this name now, so that every node runs the same, as `docker` does it. */
+  /**
+   * Pins a tag to its current registry digest, as `docker` does, so that all nodes run the same
+   * image.
+   */
   async resolve(name: string, registryAuth: string | null): Promise<ImageChosen> {
     if (isLocal(name) || name.includes('@')) return { name, pinned: null };
     const image = withTag(name);
@@ -143,8 +158,8 @@ export class Installation {
   }
 
   /**
-   * Whether this manager's operator runs another image than the one that has this name by now: one that
-   * was built or loaded anew.
+   * Whether `name` now refers to a different image than this manager's operator is running, because
+   * the image was rebuilt or reloaded.
    */
   async isOutdated(name: string): Promise<boolean> {
     const label = [`com.docker.swarm.service.name=${OPERATOR_SERVICE}`];
@@ -163,9 +178,9 @@ export class Installation {
   }
 }
 
-// ── Docker's answers ─────────────────────────────────────────────────────────────────────────────
+// ── Docker API responses ─────────────────────────────────────────────────────────────────────────
 
-/** Desired states of a task that is to run, or that waits until the one before it has stopped. */
+/** Desired states of a task that should run, or is waiting for its predecessor to stop. */
 const WANTED: readonly string[] = ['running', 'ready'];
 
 interface ServiceAnswer {
@@ -210,7 +225,7 @@ function refuseOther(mtu: number | undefined, present: string): void {
 }
 
 function seenIn({ ID: id, Version, Spec: spec, UpdateStatus: status }: ServiceAnswer): ServiceSeen {
-  // An update without a state has never begun.
+  // An empty state means that no update has started.
   const update =
     status?.State === undefined || status.State === ''
       ? null
@@ -218,7 +233,10 @@ function seenIn({ ID: id, Version, Spec: spec, UpdateStatus: status }: ServiceAn
   return { id, version: Version.Index, spec, update };
 }
 
-/** As Docker's own client writes them down: attestations are none, and nodes say `armv7l` for arm. */
+/**
+ * Normalizes platforms as the Docker client does. Attestation entries are dropped, and the `arm`
+ * architecture is omitted because nodes report it as `armv7l`.
+ */
 function platformsIn(all: DistributionAnswer['Platforms']): readonly Platform[] {
   const found = (all ?? [])
     .filter(({ architecture, os }) => architecture !== 'unknown' && os !== 'unknown')

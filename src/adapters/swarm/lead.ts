@@ -1,4 +1,4 @@
-/** Moves the lead of Swarm's Raft: see `core/failover/swarm-lead.ts`. */
+/** Transfers Swarm's Raft leadership. See `core/failover/swarm-lead.ts`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { LEAD_LABEL, noteMoved, noteMoving } from '../../core/failover/swarm-lead';
@@ -15,10 +15,10 @@ interface NodeAnswer {
 }
 
 const AGAIN_MS = 200;
-/** While Raft elects no write works. */
+/** Must outlast a Raft election, during which all writes fail. */
 const FINISH_MAX_MS = 120_000;
 
-/** Refuses unless every manager takes part in Raft at this moment. */
+/** Throws unless all managers are reachable and `id` is the current Raft leader. */
 export async function moveLead(docker: Docker, id: string): Promise<void> {
   const nodes = (await docker.get('/nodes')) as readonly NodeAnswer[];
   const managers = nodes.filter(({ Spec: { Role } }) => Role === 'manager');
@@ -32,7 +32,7 @@ export async function moveLead(docker: Docker, id: string): Promise<void> {
   await finishMove(docker, id);
 }
 
-/** Until it is a manager again, whatever happens to the connection meanwhile. */
+/** Promotes the node back to manager, retrying after any error for up to FINISH_MAX_MS. */
 export async function finishMove(docker: Docker, id: string): Promise<void> {
   const deadlineMs = performance.now() + FINISH_MAX_MS;
   for (;;) {

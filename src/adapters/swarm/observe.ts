@@ -1,4 +1,4 @@
-/** Looks at everything in Swarm that matters to one cluster, or to all of them at once. */
+/** Reads the Swarm state relevant to one cluster or to all clusters. */
 import { CLUSTER_LABEL } from '../../core/names';
 import {
   type NetworkSeen,
@@ -20,13 +20,13 @@ export async function observeSwarm(
   return seenIn(await askSwarm(docker, `${CLUSTER_LABEL}=${cluster}`, nowMs));
 }
 
-/** By the word of the node that it runs on. */
+/** Whether the task's node has reported that it exited. */
 export async function hasEnded(docker: Docker, taskId: string): Promise<boolean> {
   const task = (await docker.get(`/tasks/${encodeURIComponent(taskId)}`)) as TaskAnswer;
   return isEnd(task.Status.State);
 }
 
-/** With as many questions as one cluster alone needs. */
+/** Observes all clusters with the same number of requests as a single cluster needs. */
 export async function observeAll(docker: Docker, nowMs: () => number): Promise<Sight> {
   const { services, secrets, tasks, ...rest } = await askSwarm(docker, CLUSTER_LABEL, nowMs);
   const servicesOf = grouped(services, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
@@ -41,7 +41,7 @@ export async function observeAll(docker: Docker, nowMs: () => number): Promise<S
       tasks: own.flatMap(({ ID: id }) => tasksOfService.get(id) ?? []),
     });
   };
-  // At once: Docker's answers are much longer than what is kept of them.
+  // Convert eagerly so that Docker's much larger responses are not retained.
   const clusters = [...new Set([...servicesOf.keys(), ...secretsOf.keys()])];
   const known = new Map(clusters.map((cluster) => [cluster, seen(cluster)]));
   const unknown = seen('');
@@ -61,16 +61,16 @@ function grouped<T>(
   return groups;
 }
 
-/** One answer of Docker's each, of whatever has the label. */
+/** Docker's responses for the objects that match the label. */
 interface Answers extends Pick<SwarmSeen, 'seenAtMs' | 'nodes' | 'networks'> {
   readonly services: readonly ServiceAnswer[];
   readonly secrets: readonly SecretAnswer[];
   readonly tasks: readonly TaskAnswer[];
 }
 
-/** In parallel: one slow answer does not make the others older. */
+/** Requests run in parallel so that one slow response does not delay the others. */
 async function askSwarm(docker: Docker, label: string, nowMs: () => number): Promise<Answers> {
-  // Stamped before asking: what is seen is at least as new as that.
+  // Take the timestamp first, so that the data is at least this recent.
   const seenAtMs = nowMs();
   const query = { filters: { label: [label] } };
   const [nodes, services, networks, secrets, tasks] = await Promise.all([
@@ -100,7 +100,7 @@ function seenIn({ services, secrets, tasks, ...rest }: Answers): SwarmSeen {
   };
 }
 
-// ── the parts of Docker's answers that are read (Docker API v1.41) ───────────────────────────
+// ── response fields used here (Docker API v1.41) ─────────────────────────────────────────────
 
 export interface NodeAnswer {
   readonly ID: string;
@@ -148,7 +148,7 @@ interface TaskAnswer {
   readonly Status: { readonly State: string; readonly Err?: string };
 }
 
-// ── from Docker's words to ours ──────────────────────────────────────────────────────────────
+// ── conversion to pgswarm types ──────────────────────────────────────────────────────────────
 
 const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
   a.name.localeCompare(b.name);
@@ -166,7 +166,10 @@ export function nodeSeen(node: NodeAnswer): NodeSeen {
   };
 }
 
-/** A manager that was joined without an address shows 0.0.0.0 and its real one elsewhere. */
+/**
+ * A manager that joined without an explicit address reports 0.0.0.0. Its real address is in
+ * ManagerStatus.
+ */
 function addressOf({ Status: { Addr: address = '' }, ManagerStatus: manager }: NodeAnswer): string {
   if (address !== '' && address !== '0.0.0.0') return address;
   return (manager?.Addr ?? '').replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');

@@ -1,11 +1,11 @@
 /**
- * Brings the root key into the operators' containers. `pgswarm install` makes it, as a Docker
- * secret, with the first service. Where there is none, the leading operator makes it and adds it to its
- * own service: an update that restarts the operators once. The same heals the service after a `docker
- * stack deploy`, which takes the secret away again because the stack file does not know it.
+ * Mounts the root key in the operator containers. `pgswarm install` normally creates it as a Docker
+ * secret along with the service. If it is missing, the leading operator creates it and adds it to
+ * its own service, which restarts the operators once. This also repairs the service after `docker
+ * stack deploy`, which unmounts the secret because the stack file does not list it.
  *
- * Another one is made as a second secret, and takes the place of the first when a person says so. It gets the
- * name of the first then, under which every version looks for it.
+ * For rotation, the new key is created as a second secret and replaces the old key at the user's
+ * request. It is then stored under the original name, where every version expects it.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -24,7 +24,7 @@ import { hasCode } from './errors';
 
 const KEY_BYTES = 32;
 const ATTEMPTS_MAX = 5;
-/** Of the key in a secret, so that it is known without being read. */
+/** Label that identifies the key in a secret without reading it. */
 const FINGERPRINT_LABEL = 'dev.pgswarm.fingerprint';
 
 export type Mounted = 'mounted' | 'was mounted already';
@@ -38,7 +38,7 @@ export async function mountRootKey(
     await findSecret(docker, ROOT_KEY_SECRET),
     await findSecret(docker, NEXT_ROOT_KEY_SECRET),
   ];
-  // Between two names there is only the next one; it must never be lost.
+  // While the secret is being renamed, only the next key exists. It must never be lost.
   const only = present === null && next !== null ? { id: next.id, name: next.name } : null;
   const id = present?.id ?? (only === null ? await ensureRootKey(docker) : '');
   return await changeService(docker, containerId, (spec) => {
@@ -49,16 +49,16 @@ export async function mountRootKey(
 }
 
 /**
- * Gives the root key its proper name after it has taken the place of another one, and takes away what is
- * left of the change. Returns whether all is done: while Swarm updates the operators, it may go back to the
- * secrets from before.
+ * Finishes a rotation by storing the new root key under the standard name and removing leftover
+ * secrets. Returns true when finished. Does nothing during an update of the operator service,
+ * because a rollback would need the previous secrets.
  */
 export async function settleRootKey(
   docker: Docker,
   rootKey: Buffer,
   containerId: string = hostname(),
 ): Promise<boolean> {
-  // Whoever runs it elsewhere gives it its key himself.
+  // Outside Swarm, the user supplies the key.
   if ((await ownImage(docker, containerId)) === null) return true;
   const service = await readService(docker, await ownService(docker, containerId));
   if (/^(updating|rollback_started)$/.test(service.UpdateStatus?.State ?? '')) return false;
@@ -67,7 +67,7 @@ export async function settleRootKey(
   const text = rootKey.toString('hex');
   const mark = fingerprint(text);
   if (rootKeyIn(service.Spec)?.SecretName !== NEXT_ROOT_KEY_SECRET) {
-    // Another one is still to take its place.
+    // Keep the next secret if it holds a different key, which belongs to a pending rotation.
     if (next.mark === mark) await docker.delete(`/secrets/${next.id}`);
     return true;
   }
@@ -80,7 +80,7 @@ export async function settleRootKey(
   return false;
 }
 
-/** Image and name of the service that this program runs in; null outside of Swarm. */
+/** Returns the image of the service that this process runs in, or null outside Swarm. */
 export async function ownImage(
   docker: Docker,
   containerId: string = hostname(),
@@ -115,11 +115,13 @@ async function ownService(docker: Docker, containerId: string): Promise<string> 
   throw new OperatingError('refused', 'NotInService', text);
 }
 
-/** Its id; it is made if there is none. */
+/** Returns the id of the root key secret, creating it if necessary. */
 export const ensureRootKey = async (docker: Docker): Promise<string> =>
   await ensureSecret(docker, ROOT_KEY_SECRET);
 
-/** The same of the one that is to take its place. Refuses while an earlier change is not quite over. */
+/**
+ * Like `ensureRootKey`, for the next key. Throws until the previous rotation has been cleaned up.
+ */
 export async function ensureNextRootKey(docker: Docker): Promise<string> {
   const [present, next] = [
     await findSecret(docker, ROOT_KEY_SECRET),
@@ -138,7 +140,7 @@ async function ensureSecret(docker: Docker, name: string): Promise<string> {
   try {
     return await createSecret(docker, name, randomBytes(KEY_BYTES).toString('hex'));
   } catch (error) {
-    // Somebody was faster; theirs is as good.
+    // Another process may have created the secret concurrently. Its key is equally valid.
     const other = hasCode(error, 'AlreadyExists') ? await findSecret(docker, name) : null;
     if (other === null) throw error;
     return other.id;
@@ -155,7 +157,7 @@ async function createSecret(docker: Docker, name: string, text: string): Promise
 interface SecretFound {
   readonly id: string;
   readonly name: string;
-  /** Absent: an earlier version has made it. */
+  /** The key's fingerprint. Absent if an older version created the secret. */
   readonly mark?: string;
 }
 
@@ -165,7 +167,7 @@ async function findSecret(docker: Docker, wanted: string): Promise<SecretFound |
     ID: string;
     Spec: { Name: string; Labels?: Readonly<Record<string, string>> | null };
   }[];
-  // Docker's filter also finds names that only begin with it.
+  // Docker's name filter also matches prefixes.
   const secret = found.find(({ Spec: { Name: name } }) => name === wanted);
   if (secret === undefined) return null;
   const mark = secret.Spec.Labels?.[FINGERPRINT_LABEL];

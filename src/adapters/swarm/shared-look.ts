@@ -1,10 +1,11 @@
 /**
- * Looks at Swarm for many clusters. Those that ask in the same turn of the event loop, because a node
- * has changed or a connection is new, get one look at everything; who asks alone gets one at itself.
+ * Batches Swarm observations. Clusters that request one in the same event loop turn, for example
+ * after a node change or a reconnection, share one observation of all clusters. A lone request
+ * observes only its own cluster.
  */
 import { type SwarmSeen } from '../../core/observation';
 
-/** Of any cluster, as it was seen in one look at everything. */
+/** Returns one cluster's part of a shared observation. */
 export type Sight = (cluster: string) => SwarmSeen;
 
 export interface LookPorts {
@@ -15,7 +16,7 @@ export interface LookPorts {
 
 export class SharedLook {
   readonly #ports: LookPorts;
-  /** Those that have asked in this turn, and what they get. */
+  /** The clusters requested in this turn, and their shared result. */
   #asking: { readonly clusters: Set<string>; readonly sight: Promise<Sight> } | null = null;
   #last: { readonly sinceMs: number; readonly sight: Promise<Sight> } | null = null;
 
@@ -23,7 +24,10 @@ export class SharedLook {
     this.#ports = ports;
   }
 
-  /** As new as the question, or as `sinceMs` when everything was looked at since then. */
+  /**
+   * Returns data read after this call. With `sinceMs`, reuses a full observation that started at or
+   * after that time.
+   */
   async observe(cluster: string, sinceMs?: number): Promise<SwarmSeen> {
     const sight = sinceMs === undefined ? this.#ask(cluster) : this.#recent(sinceMs);
     return (await sight)(cluster);
@@ -36,7 +40,9 @@ export class SharedLook {
     return this.#asking.sight;
   }
 
-  /** Asks Docker when the turn is over: whoever is among them then has asked before that. */
+  /**
+   * Queries Docker after the current turn, so the result is newer than every request in the batch.
+   */
   async #together(clusters: ReadonlySet<string>): Promise<Sight> {
     await new Promise(setImmediate);
     this.#asking = null;

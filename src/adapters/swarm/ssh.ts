@@ -1,14 +1,14 @@
 /**
- * Docker on another machine, as the `docker` command reaches it: through the user's own `ssh` program,
- * which knows the host's key, the keys of the user and `~/.ssh/config`. At the other end
- * `docker system dial-stdio` passes everything on to that machine's socket.
+ * Connects to a remote daemon as the `docker` command does, through the user's `ssh` program, so
+ * known hosts, user keys and `~/.ssh/config` apply. On the remote host, `docker system dial-stdio`
+ * relays the connection to the Docker socket.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { Agent } from 'node:http';
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import { OperatingError, type ErrorKind } from '../../core/errors';
 
-/** A connection of its own for every request: each is one run of `ssh`. */
+/** Starts a new `ssh` process for each request. */
 export class SshAgent extends Agent {
   readonly #address: string;
   readonly #options: readonly string[];
@@ -24,12 +24,14 @@ export class SshAgent extends Agent {
   }
 }
 
-/** The arguments of `ssh`; refuses an address that says more than it can. */
+/**
+ * Builds the `ssh` arguments. Throws if the URL has no host, or has a password, query or fragment.
+ */
 export function sshArguments(address: string): readonly string[] {
   const { hostname, port, username, password, pathname, search, hash } = new URL(address);
   const host = hostname.replace(/^\[(.*)\]$/, '$1');
   if (host === '' || password !== '' || search !== '' || hash !== '') {
-    // Not the address itself: it may have a password.
+    // Do not quote the address, which may contain a password.
     const message =
       'An address of Docker over SSH is ssh://USER@HOST:PORT and nothing more; a password cannot be in it. Use a key (ssh-add), and `~/.ssh/config` for everything else.';
     throw new OperatingError('refused', 'DockerAddressUnknown', message);
@@ -52,7 +54,7 @@ export function sshArguments(address: string): readonly string[] {
 
 const CONNECT_TIMEOUT_S = 30;
 
-/** A shell reads it at the other end. */
+/** Quotes an argument for the remote shell. */
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
 type Program = ChildProcessByStdio<Writable, Readable, Readable>;
@@ -75,10 +77,11 @@ function dial(address: string, options: readonly string[]): Duplex {
   program.stderr.on('data', (chunk: Buffer) => {
     complaint = (complaint + chunk.toString()).slice(-COMPLAINT_MAX);
   });
-  // It has ended before it was told everything; why, it says when it closes.
+  // ssh may exit before reading all its input. The `close` handler reports the cause.
   program.stdin.on('error', () => undefined);
   program.once('error', (error) => connection.destroy(sshError(address, error.message)));
-  // With ControlPersist an older ssh leaves a process behind that keeps this open, and `close` away.
+  // With ControlPersist, older ssh versions leave a process that keeps stderr open and so blocks
+  // `close`.
   program.once('exit', () => setTimeout(() => program.stderr.destroy(), LAST_WORDS_MS).unref());
   program.once('close', (code) => {
     if (code === 0) connection.push(null);
@@ -100,7 +103,7 @@ interface SshRule {
   readonly remedy: (login: string) => string;
 }
 
-/** What `ssh` and the other end say, and what to do; the first that matches. */
+/** Maps errors from `ssh` or the remote command to hints. The first match wins. */
 const RULES: readonly SshRule[] = [
   {
     says: /ENOENT/,

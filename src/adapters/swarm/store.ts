@@ -1,7 +1,8 @@
 /**
- * Records in Swarm's Raft store. A record is a config object whose JSON is in a label: Swarm lets
- * labels of a config be changed, its data never (Docker API v1.41, `ConfigUpdate`). The version in
- * the update makes it a compare-and-set: "update out of sequence" if anybody wrote in between.
+ * Stores records in Swarm's Raft store. Each record is a config object with its JSON in a label,
+ * because a config's labels can be updated but its data cannot (Docker API v1.41, `ConfigUpdate`).
+ * The version parameter makes an update a compare-and-set, which fails with "update out of
+ * sequence" after a concurrent write.
  */
 import { recordToStore, upgradedRecord } from '../../core/earlier-records';
 import { OperatingError } from '../../core/errors';
@@ -11,16 +12,16 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { type Docker } from './docker';
 import { hasCode } from './errors';
 
-/** Swarm accepts labels of 900 kB; a record that comes near has lost its way. */
+/** Swarm accepts labels of 900 kB. No normal record comes close to that size. */
 const PAYLOAD_BYTES_MAX = 800_000;
-/** A config must have data; this one is for people who look at it. */
+/** A config must have data, so use a note for users who inspect it. */
 const DATA = Buffer.from(`A record of pgswarm: see the label ${PAYLOAD_LABEL}.\n`).toString(
   'base64',
 );
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Keeps the labels beside the payload, because an update replaces all of them. */
+/** Retains the other labels, because an update replaces all of them. */
 interface LabelledRecord<T> extends StoredRecord<T> {
   readonly labels: Labels;
 }
@@ -46,7 +47,7 @@ export function createStore(docker: Docker): Store {
     return config === null ? null : recordOf<T>(config);
   }
 
-  /** By name: Docker also takes the beginning of an id for one, but not for ours: they have dots. */
+  /** Docker also accepts id prefixes here, but record names contain dots and cannot match an id. */
   async function find(name: string): Promise<ConfigSeen | null> {
     try {
       return (await docker.get(`/configs/${encodeURIComponent(name)}`)) as ConfigSeen;
@@ -57,8 +58,8 @@ export function createStore(docker: Docker): Store {
   }
 
   /**
-   * While Swarm elects a leader a manager may say of anything that it is not found. It lists nothing
-   * then: only a list without the record means that there is none.
+   * During a Swarm leader election, a manager may return "not found" for an existing object,
+   * whereas listing fails. Only a successful listing proves that a record does not exist.
    */
   async function findListed(name: string): Promise<ConfigSeen | null> {
     const query = { filters: { name: [name] } };
@@ -82,8 +83,8 @@ export function createStore(docker: Docker): Store {
   }
 
   /**
-   * Docker's answer to a write does not have the new version. What is read right after it may
-   * already be the next writer's: its version must not be taken for that of our own value.
+   * Reads the new version, which Docker omits from write responses. The payload is compared so that
+   * the version of a later write is not mistaken for that of this one.
    */
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
     const config = (await docker.get(`/configs/${id}`)) as ConfigSeen;
@@ -107,7 +108,9 @@ function payloadOf(name: string, value: unknown): Labels {
   throw new OperatingError('refused', 'RecordTooLarge', text);
 }
 
-/** One that cannot be read must not hide the others: its value is null, and `read` says why. */
+/**
+ * An unreadable record must not break the listing. Its value is null, and `read` reports the error.
+ */
 function listedOf(config: ConfigSeen): StoredRecord<unknown> {
   try {
     return recordOf(config);
@@ -129,7 +132,10 @@ function recordOf<T>(config: ConfigSeen): LabelledRecord<T> {
   };
 }
 
-/** A record that cannot be read is an error, never an absent record: that would mean "no cluster". */
+/**
+ * Throws for an unreadable record. Treating it as absent would imply that the cluster does not
+ * exist.
+ */
 function parsePayload(name: string, json: string | undefined): unknown {
   const record = withoutVersion(parseJson(name, json), `The record ${name} cannot be read`);
   return upgradedRecord(name, record);

@@ -1,4 +1,4 @@
-/** The operator's port to Swarm, put together. */
+/** Assembles the operator's `Swarm` port from the Docker adapters. */
 import { type Clock, type Swarm } from '../../core/ports';
 import { type RegistryAuth } from '../registry-secrets';
 import { applyStep, type SecretValue } from './apply';

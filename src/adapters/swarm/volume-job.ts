@@ -1,6 +1,6 @@
 /**
- * A program of its own: removes the volumes that are its arguments on the Docker whose socket it
- * has. The container that has just been removed may keep them for a moment.
+ * Standalone program that removes the volumes named in its arguments from the local Docker daemon.
+ * It retries because a recently removed container may still hold them briefly.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../core/errors';

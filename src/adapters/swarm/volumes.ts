@@ -1,8 +1,8 @@
 /**
- * Removes volumes on another node. Only that node's own Docker can do it, so a container is run there
- * which has the node's socket. Its service is an ordinary one: in mode `replicated-job` removing it can end
- * the Docker daemon of the leading manager (seen with 28.2, a nil pointer in SetServiceTasksRemove), and with
- * that every container on its node.
+ * Removes volumes on another node. Only that node's daemon can do so, so a container is run there
+ * with the Docker socket mounted. It uses an ordinary service, because removing a `replicated-job`
+ * service can crash the leading manager's daemon and stop every container on that node (a nil
+ * pointer in SetServiceTasksRemove, seen with Docker 28.2).
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -18,7 +18,7 @@ const PROGRAM = '/opt/pgswarm/dist/adapters/swarm/volume-job.js';
 const SOCKET = '/var/run/docker.sock';
 const JOB_TIMEOUT_MS = 60_000;
 const LOOK_EVERY_MS = 300;
-/** As Docker says it of a task whose image its node neither has nor can pull. */
+/** Docker's task error when the node does not have the image and cannot pull it. */
 const IMAGE_MISSING = 'No such image';
 
 export async function removeVolumes(
@@ -43,7 +43,7 @@ export async function removeVolumes(
   }
 }
 
-/** Service names have at most 63 characters, volume names more. */
+/** Hashes the volume names, which can exceed the 63-character limit for service names. */
 function jobName({ volumes }: RemoveVolumes): string {
   const digest = createHash('sha256').update(volumes.join('\n')).digest('hex').slice(0, 16);
   return `pgswarm-remove-volumes-${digest}`;
