@@ -1,17 +1,21 @@
 /**
- * A clock that goes on while the machine is suspended. `performance.now()` is CLOCK_MONOTONIC, which
- * stands still then (clock_gettime(2)); whoever counts the time until somebody else may act needs the
- * true one. Node has no way to CLOCK_BOOTTIME, but `/proc/uptime` shows it, to 10 ms.
+ * A monotonic clock that includes time spent suspended. `performance.now()` uses CLOCK_MONOTONIC,
+ * which stops during suspend (clock_gettime(2)), so it cannot measure a deadline after which
+ * another machine may act. Node does not expose CLOCK_BOOTTIME, but `/proc/uptime` reports it with
+ * a resolution of 10 ms.
  */
 import { openSync, readSync } from 'node:fs';
 
-/** Less is the coarseness of `/proc/uptime`; no machine is suspended for so short a time. */
+/** Smaller differences come from the resolution of `/proc/uptime`, not from a suspend. */
 const SUSPENDED_MIN_MS = 50;
-/** Whoever is held up between the two readings sees too little, never too much. */
+/**
+ * A delay between reading the two clocks can only lower the result, so take the maximum of several
+ * samples.
+ */
 const FIRST_READINGS = 5;
 const NS_PER_MS = 1_000_000;
 
-/** Many ask at the same moment. */
+/** Cache lifetime, so that a burst of calls reads `/proc/uptime` only once. */
 const FRESH_MS = 1;
 
 const buffer = Buffer.alloc(64);
@@ -19,7 +23,7 @@ let uptime: number | null = null;
 let suspended: number | null = null;
 let readAtMs = -Infinity;
 
-/** How long this machine has been suspended since it was started; the same in all of its programs. */
+/** Total time the machine has been suspended since boot. All its processes see the same value. */
 export function suspendedMs(): number {
   if (suspended === null) {
     uptime = open();
@@ -32,14 +36,14 @@ export function suspendedMs(): number {
   return suspended;
 }
 
-/** On the scale of `performance.now()`, with the time in which the machine was suspended. */
+/** `performance.now()` plus the time the machine has been suspended. */
 export const elapsedMs = (): number => performance.now() + suspendedMs();
 
 function open(): number | null {
   try {
     return openSync('/proc/uptime', 'r');
   } catch {
-    // No Linux: nobody suspends a server there.
+    // Not Linux. Assume that the machine is never suspended.
     return null;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * All keys and passwords of an installation are derived from one root key, so that nothing secret
- * has to be stored anywhere else: HKDF (RFC 5869) with the cluster's uid as salt. A cluster that is
- * made anew under an old name gets other keys.
+ * Derives all keys and passwords of an installation from one root key, so that no other secret
+ * needs to be stored. Uses HKDF (RFC 5869) with the cluster's uid as the salt, so a cluster
+ * recreated under the same name gets different keys.
  */
 import { createHash, createHmac, hkdfSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ const FINGERPRINT_DIGITS = 8;
 
 export type ClusterSecrets = Readonly<Record<KeyPurpose, string>>;
 
-/** The values of a cluster's secrets, as they are in the files of its containers. */
+/** Derives a cluster's secrets in the form in which they are mounted in its containers. */
 export function deriveSecrets(rootKey: Buffer, cluster: string, uid: string): ClusterSecrets {
   const derive = (purpose: KeyPurpose, bytes: number): string =>
     hkdf(rootKey, uid, `pgswarm/${cluster}/${purpose}`, bytes).toString('hex');
@@ -34,21 +34,21 @@ export function deriveSecrets(rootKey: Buffer, cluster: string, uid: string): Cl
 }
 
 /**
- * What an endpoint has of the cluster's secrets: it signs its questions with it. The servers, which have
- * the control key, know it without another secret.
+ * Derives the key with which endpoints sign requests. Servers compute it from the control key, so
+ * they need no additional secret.
  */
 export const deriveEndpointKey = (control: Buffer): Buffer =>
   createHmac('sha256', control).update('pgswarm/endpoint').digest();
 
-/** That pgswarm gives a role of the spec; `number`: how often it was changed. */
+/** Derives the password of a role declared in the spec. `number` counts password rotations. */
 export const rolePassword = (control: Buffer, role: string, number = 0): string =>
   createHmac('sha256', control)
-    // A role's name has no slash.
+    // The input is unambiguous because role names cannot contain a slash.
     .update(`pgswarm/role/${role}${number === 0 ? '' : `/${number}`}`)
     .digest('hex')
     .slice(0, 2 * PASSWORD_BYTES);
 
-/** Of a superuser's login, which has an id of its own. */
+/** Derives the password of the temporary superuser login with the given id. */
 export const superuserPassword = (control: Buffer, id: string): string =>
   createHmac('sha256', control)
     .update(`pgswarm/superuser/${id}`)
@@ -60,7 +60,10 @@ export interface EndpointLogin {
   readonly password: string;
 }
 
-/** With which it looks up the passwords of roles. Another key has another role: both can log in. */
+/**
+ * Derives the login that an endpoint uses to look up role passwords. Each key has its own role, so
+ * both logins work during key rotation.
+ */
 export const endpointLogin = (endpointKey: Buffer): EndpointLogin => {
   const derive = (what: string, digits: number): string =>
     createHmac('sha256', endpointKey).update(what).digest('hex').slice(0, digits);
@@ -70,24 +73,21 @@ export const endpointLogin = (endpointKey: Buffer): EndpointLogin => {
   };
 };
 
-/** Signs what one operator passes on to another one. */
+/** Derives the key that signs requests forwarded between operators. */
 export function deriveOperatorKey(rootKey: Buffer): Buffer {
   return hkdf(rootKey, '', 'pgswarm/*/operators', KEY_BYTES);
 }
 
-/**
- * Whoever has it may look at the web page. With another `salt` it is another one: that is how it is
- * taken back.
- */
+/** Derives the access token for the web page. Changing `salt` revokes the token. */
 export function derivePageToken(rootKey: Buffer, salt: string): string {
   return hkdf(rootKey, salt, 'pgswarm/*/page', PASSWORD_BYTES).toString('hex');
 }
 
-/** A control key as it is used for signing. */
+/** Decodes the control key for signing. */
 export const controlKey = (secrets: Pick<ClusterSecrets, 'control'>): Buffer =>
   Buffer.from(secrets.control, 'hex');
 
-/** Tells one value from another without giving either away; part of a secret's name. */
+/** Identifies a value without revealing it. Used in secret names. */
 export function fingerprint(value: string): string {
   return createHash('sha256')
     .update(`fingerprint${value}`)
@@ -108,11 +108,14 @@ export function fingerprints(
   };
 }
 
-/** What a server has of the next key, in one file; the rest can be derived from it. */
+/**
+ * Serializes the next set of secrets into one file for the servers. The rest can be derived from
+ * it.
+ */
 export const nextSecretText = ({ control, replication, owner }: ClusterSecrets): string =>
   JSON.stringify({ control, replication, owner });
 
-/** Under which mark the secret with this text is known: what comes next has that of its control key. */
+/** Returns a secret's fingerprint. The `next` secret uses the fingerprint of its control key. */
 export const markOf = (purpose: SecretPurpose, text: string): string =>
   fingerprint(purpose === 'next' ? (JSON.parse(text) as ClusterSecrets).control : text);
 

@@ -1,6 +1,6 @@
 /**
- * Log lines: JSON for machines, one readable line on a terminal. The message is a constant
- * sentence, what varies goes into fields. Anything under a name that smells of a secret is hidden.
+ * Logs JSON, or readable lines on a terminal. Messages are constant strings, and variable data goes
+ * in fields. Fields whose names suggest a secret are redacted.
  */
 import { createLogger, format, transports, type Logger } from 'winston';
 

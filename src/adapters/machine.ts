@@ -1,19 +1,19 @@
-/** What only the machine itself tells: how large its packets may be, and how much room its disk has. */
+/** Reads the MTU and disk space of a node, which are only available locally. */
 import { readFile, statfs } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import { type MachineExamined } from '../core/doctor/examined';
 
 export interface NodeSought {
   readonly hostname: string;
-  /** In the Swarm. */
+  /** The node's address in the Swarm. */
   readonly address: string;
-  /** Where its Docker keeps everything. */
+  /** Docker's data directory on the node. */
   readonly folder: string;
 }
 
 /**
- * null unless this program runs on that node itself, and not in a container of its own: only then are
- * this machine's interfaces and folders the node's.
+ * Returns null unless this process runs directly on `node`, outside a container. Otherwise the
+ * local interfaces and directories would not be the node's.
  */
 export async function examineMachine(node: NodeSought): Promise<MachineExamined | null> {
   const name = interfaceWith(node.address);
@@ -21,7 +21,7 @@ export async function examineMachine(node: NodeSought): Promise<MachineExamined 
   return { link: await linkOf(name), disk: await diskOf(node.folder) };
 }
 
-/** The loopback interface is everywhere the same. */
+/** Ignores loopback addresses, which would match on every machine. */
 function interfaceWith(address: string): string | null {
   const found = Object.entries(networkInterfaces()).find(([, all = []]) =>
     all.some((each) => !each.internal && each.address === address),

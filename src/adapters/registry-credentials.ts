@@ -1,8 +1,8 @@
 /**
- * The user's credentials for the registry of an image, found as the `docker` command finds them: a
- * credential helper where `~/.docker/config.json` names one, else the file itself. Docker takes them
- * in the header X-Registry-Auth; with a service they are kept by Swarm's managers, for every node that
- * has to fetch its image.
+ * Finds the user's registry credentials as the `docker` command does: from a credential helper if
+ * `~/.docker/config.json` names one, otherwise from the file itself. They are sent in the
+ * X-Registry-Auth header. Swarm managers store them with a service so that every node can pull its
+ * image.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -24,7 +24,7 @@ export interface Credentials {
 
 export interface DockerConfig {
   readonly auths?: Readonly<Record<string, StoredCredentials>>;
-  /** `docker-credential-NAME` for every registry; `credHelpers` goes before it. */
+  /** The default helper, `docker-credential-NAME`. `credHelpers` takes precedence. */
   readonly credsStore?: string;
   readonly credHelpers?: Readonly<Record<string, string>>;
 }
@@ -36,20 +36,22 @@ interface StoredCredentials {
   readonly registrytoken?: string;
 }
 
-/** A keychain may ask its owner first. */
+/** Allows time for a keychain to prompt the user. */
 const HELPER_TIMEOUT_MS = 20_000;
-/** For reading the rest of what a helper has said before it ended. */
+/** Time allowed for reading the remaining output after a helper exits. */
 const OUTPUT_LEFT_MS = 500;
 
-/** Under this name Docker Hub is in the file and in every helper. */
+/** The key for Docker Hub in config.json and in credential helpers. */
 const DOCKER_HUB = 'https://index.docker.io/v1/';
-/** What a helper has under this user is a token, and no password. */
+/** A helper returns this user name if the secret is an identity token rather than a password. */
 const TOKEN_USER = '<token>';
 
-/** Replaces the credentials that Swarm keeps with a service by none. */
+/** Header value that clears the credentials Swarm has stored for a service. */
 export const NO_CREDENTIALS = headerOf({ serveraddress: '' });
 
-/** For the header X-Registry-Auth; null when the user has not logged in to that registry. */
+/**
+ * Returns the X-Registry-Auth value, or null if the user is not logged in to the image's registry.
+ */
 export async function registryAuth(
   image: string,
   environment: Environment = process.env,
@@ -58,7 +60,7 @@ export async function registryAuth(
   return found === null ? null : headerOf(found);
 }
 
-/** What `docker login` has left of that registry; null: nothing. */
+/** Returns the credentials that `docker login` saved for the registry, or null. */
 export async function loginOf(
   registry: string,
   environment: Environment = process.env,
@@ -71,7 +73,7 @@ export async function loginOf(
 
 const serverOf = (registry: string): string => (registry === 'docker.io' ? DOCKER_HUB : registry);
 
-/** Docker decodes it with Go's `base64.URLEncoding`, which wants the padding. */
+/** Keeps the padding, which Docker's decoder (Go's `base64.URLEncoding`) requires. */
 export function headerOf(credentials: Credentials): string {
   const base64 = Buffer.from(JSON.stringify(credentials)).toString('base64');
   return base64.replaceAll('+', '-').replaceAll('/', '_');
@@ -83,16 +85,16 @@ function readConfig(environment: Environment): DockerConfig {
   try {
     return JSON.parse(readFileSync(file, 'utf8')) as DockerConfig;
   } catch {
-    // Not with the parser's words: they quote the file, and there may be a password in it.
+    // Omit the parser's message, which could quote a password from the file.
     const message = `${file} cannot be read, or is not JSON: correct it.`;
     throw new OperatingError('refused', 'DockerConfigBroken', message);
   }
 }
 
-/** What the file itself has; null: nothing. */
+/** Returns the credentials stored directly in config.json, or null. */
 export function storedIn({ auths = {} }: DockerConfig, registry: string): Credentials | null {
   const server = serverOf(registry);
-  // Older programs have written addresses: https://registry.example.com/v1/.
+  // Older clients used URLs as keys, such as https://registry.example.com/v1/.
   const name = server in auths ? server : Object.keys(auths).find((key) => hostOf(key) === server);
   const { auth = '', ...tokens } = auths[name ?? server] ?? {};
   const { identitytoken, registrytoken } = tokens;
@@ -120,7 +122,9 @@ interface Answer {
   readonly Secret: string;
 }
 
-/** `docker-credential-NAME get`: the server on its standard input, JSON on its standard output. */
+/**
+ * Runs `docker-credential-NAME get`, which reads the server from standard input and prints JSON.
+ */
 async function askHelper(
   name: string,
   server: string,
@@ -138,7 +142,7 @@ async function askHelper(
       ? { identitytoken: secret, serveraddress: server }
       : { username, password: secret, serveraddress: server };
   } catch {
-    // Not with what it has said: there may be a password in it.
+    // Omit the helper's output, which could contain a password.
     throw failed(program, server, 'its answer is not JSON');
   }
 }
@@ -162,7 +166,7 @@ function run(program: string, input: string, env: Environment): Promise<Ended> {
   });
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (part: string) => (output += part));
-  // It may have ended before it has read.
+  // The helper may exit without reading its input.
   child.stdin.on('error', () => undefined);
   child.stdin.end(input);
   return new Promise((resolve) => {
@@ -173,7 +177,7 @@ function run(program: string, input: string, env: Environment): Promise<Ended> {
     const late = `no answer within ${HELPER_TIMEOUT_MS / 1000} s`;
     child.once('error', (error) => end(messageOf(error)));
     child.once('close', (code) => end(code ?? late));
-    // What it has left running may hold its output open.
+    // A background process started by the helper may keep the output pipe open.
     child.once('exit', (code) => setTimeout(() => end(code ?? late), OUTPUT_LEFT_MS).unref());
   });
 }

@@ -1,6 +1,7 @@
 /**
- * Credentials for registries as the operators have them, in secrets: `pgswarm install` writes them, and
- * operators send them with the services of clusters. Docker shows to nobody what it keeps with a service.
+ * Registry credentials stored in Docker secrets. `pgswarm install` creates the secrets, and
+ * operators send the credentials with cluster services. Secrets are needed because Docker never
+ * reveals the credentials it stores with a service.
  */
 import { scryptSync } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -10,7 +11,7 @@ import { REGISTRY_FILE, registrySecretName } from '../core/names';
 import { headerOf, storedIn, type Credentials, type DockerConfig } from './registry-credentials';
 import { ifMissing } from './files/missing';
 
-/** For the header X-Registry-Auth, by image; null: there are none for its registry. */
+/** Returns the X-Registry-Auth value for an image, or null if its registry has no credentials. */
 export type RegistryAuth = (image: string) => string | null;
 
 const FOLDER = '/run/secrets';
@@ -21,24 +22,28 @@ export interface LoginSecret {
   readonly text: string;
 }
 
-/** In the form of Docker's config.json. The same credentials always have the same name. */
+/** Builds a secret in the format of Docker's config.json. Equal credentials yield the same name. */
 export function secretFor({ serveraddress: server, ...login }: Credentials): LoginSecret {
   const { username, password = '', ...tokens } = login;
   const basic = username === undefined ? {} : { auth: base64(`${username}:${password}`) };
   const text = JSON.stringify({ auths: { [server]: { ...basic, ...tokens } } });
-  // Slow on purpose: whoever sees the name must not be able to try passwords on it.
+  // The name is visible, so use a slow hash to resist password guessing.
   const fingerprint = scryptSync(text, REGISTRY_FILE, FINGERPRINT_BYTES).toString('hex');
   return { name: registrySecretName(fingerprint), text };
 }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** What is mounted here, read once: it cannot change. `onBroken` is told of files that are none. */
+/**
+ * Loads the mounted credentials once, as they cannot change. Calls `onBroken` for each invalid
+ * file.
+ */
 export function mountedLogins(
   onBroken: (file: string) => void,
   folder: string = FOLDER,
 ): RegistryAuth {
-  // What was made for one registry goes before a person's own file, which may have several.
+  // Generated per-registry secrets have longer names and take precedence over a user-supplied file,
+  // which may cover several registries.
   const configs = filesIn(folder)
     .toSorted((a, b) => b.length - a.length)
     .flatMap((file) => {
@@ -60,12 +65,15 @@ function filesIn(folder: string): readonly string[] {
       .filter((name) => name === REGISTRY_FILE || name.startsWith(`${REGISTRY_FILE}.`))
       .map((name) => join(folder, name));
   } catch (error) {
-    // Without any secret there is no such folder.
+    // The directory does not exist if no secret is mounted.
     return ifMissing([])(error);
   }
 }
 
-/** null where there is no login in it: `docker login` may keep passwords elsewhere, and the file without. */
+/**
+ * Returns null if the file has no credentials, as happens when `docker login` uses a credential
+ * helper.
+ */
 function read(file: string): DockerConfig | null {
   try {
     const { auths } = JSON.parse(readFileSync(file, 'utf8')) as DockerConfig;

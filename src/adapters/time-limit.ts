@@ -1,25 +1,24 @@
 /**
- * Time limits for answers. Node runs its timers before it reads its sockets: a program that had to wait
- * for a processor would find the limit over, and throw away an answer that came in time. So whoever
- * judges that nobody has answered reads first.
+ * Timeouts that process pending I/O before they fire. Node runs timers before polling sockets, so a
+ * CPU-starved process could otherwise time out and discard a response that arrived in time.
  */
 
-/** When everything that has arrived by now has been read, and what follows from it is done. */
+/** Runs `act` after the input that has already arrived has been read and handled. */
 export function afterReading(act: () => void): void {
-  // Immediates run after the sockets. The first may have been due before an answer was read to its end.
+  // Immediates run after I/O polling, but the first may fire before a response is fully read.
   setImmediate(() => setImmediate(act));
 }
 
 /**
- * Aborts with any of the signals, or as `AbortSignal.timeout` after so long. The timer holds its own
- * signal: `AbortSignal.any` holds one weakly, and one that nobody listens to would be collected as
- * garbage before it strikes (Node 20).
+ * Returns a signal that aborts with any of `signals`, or on timeout like `AbortSignal.timeout`. The
+ * timer keeps a strong reference to the timeout signal. `AbortSignal.any` holds it only weakly, so
+ * without a listener it could be garbage-collected before firing (Node 20).
  */
 export function timeLimit(milliseconds: number, ...signals: readonly AbortSignal[]): AbortSignal {
   return startLimit(milliseconds, signals).signal;
 }
 
-/** The answer to what `ask` begins, which is told with its signal to give up after so long. */
+/** Runs `ask` and aborts its signal when the timeout expires or any of `signals` aborts. */
 export async function within<T>(
   milliseconds: number,
   signals: readonly AbortSignal[],
@@ -46,7 +45,7 @@ export function startLimit(
   return { signal: AbortSignal.any([...signals, limit.signal]), timer };
 }
 
-/** The answer, or the error of `late` when it has not come within so long. */
+/** Returns the result of `answer`, or rejects with the error from `late` on timeout. */
 export async function answerWithin<T>(
   milliseconds: number,
   answer: Promise<T>,

@@ -1,8 +1,8 @@
-/** The package that this program is in, and its version. */
+/** The location and version of the pgswarm package. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The same place seen from `src/adapters` and from `dist/adapters`. */
+/** The relative path works from both `src/adapters` and `dist/adapters`. */
 export const PACKAGE_FOLDER = join(__dirname, '../..');
 
 export const version = (): string =>

@@ -1,26 +1,26 @@
 /**
- * Metrics in Prometheus' text format, each program's in a registry of its own. What can be read is
- * read when somebody asks, and only what happens is counted meanwhile. The default metrics of the
- * client library are not taken: they measure the event loop a hundred times a second, which costs
- * an idle instance manager a third of what it takes in all.
+ * Exposes metrics in the Prometheus text format, with one registry per program. State is read at
+ * scrape time; only events are recorded between scrapes. The client library's default metrics are
+ * not used, because they sample the event loop 100 times per second, which accounts for a third of
+ * an idle instance manager's CPU usage.
  */
 import type * as Prom from 'prom-client';
 import { type Families, type Family, type Sample } from '../../core/metrics/family';
 
-/* eslint-disable @typescript-eslint/no-require-imports -- all of the library takes 3.5 MB more */
+/* eslint-disable @typescript-eslint/no-require-imports -- the full library uses 3.5 MB more */
 const Registry = require('prom-client/lib/registry') as typeof Prom.Registry;
 const Gauge = require('prom-client/lib/gauge') as typeof Prom.Gauge;
 const Counter = require('prom-client/lib/counter') as typeof Prom.Counter;
 const Histogram = require('prom-client/lib/histogram') as typeof Prom.Histogram;
 /* eslint-enable @typescript-eslint/no-require-imports */
 
-/** Metrics that are read, all of them at the same moment. */
+/** A group of metrics that are read together at scrape time. */
 export interface Source {
   readonly families: Families;
   readonly read: () => readonly Sample[];
 }
 
-/** Those that are counted or observed as they happen. */
+/** Counters and histograms that are updated as events occur. */
 export interface Events<Name extends string> {
   count(name: Name, labels?: Readonly<Record<string, string>>, by?: number): void;
   observe(name: Name, seconds: number): void;
@@ -33,7 +33,7 @@ export class Exposition {
   readonly #sources: { readonly source: Source; readonly metrics: ReadonlyMap<string, Metric> }[] =
     [];
 
-  /** `labels` are on every metric. */
+  /** `labels` are added to every metric. */
   constructor(labels: Readonly<Record<string, string>> = {}) {
     this.#registry.setDefaultLabels(labels);
   }
@@ -80,12 +80,12 @@ function made(name: string, family: Family, registry: Prom.Registry): Metric {
   return new Histogram({ ...options, buckets: [...buckets] });
 }
 
-/** What is not there any more vanishes. */
+/** Replaces all samples, dropping series that the source no longer reports. */
 function refresh({ families, read }: Source, metrics: ReadonlyMap<string, Metric>): void {
   const samples = read();
   for (const [name, metric] of metrics) {
     metric.reset();
-    // Without labels it would begin with 0, which nobody has said.
+    // Resetting an unlabelled gauge sets it to 0, which would look like a real measurement.
     if (metric instanceof Gauge && families[name]?.labels.length === 0) metric.remove();
   }
   for (const { name, labels, value } of samples) {

@@ -1,4 +1,7 @@
-/** Where Prometheus asks an operator. Read-only, without secrets, and not signed: keep it inside. */
+/**
+ * The operator's Prometheus endpoint. It is read-only and exposes no secrets, but it is
+ * unauthenticated and should stay on an internal network.
+ */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { once } from 'node:events';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -8,10 +11,12 @@ import { type Log } from '../log';
 import { type Exposition } from './exposition';
 
 export const METRICS_PATH = '/metrics';
-/** Where a port is published, everybody comes from one address. */
+/**
+ * No separate limit per address, because all clients of a published port share one source address.
+ */
 export const METRICS_LIMITS: ConnectionLimits = { all: 256, fromOne: 256 };
 
-/** Answers until it is closed. */
+/** Resolves once the server is listening. The caller must close it. */
 export async function serveMetrics(
   at: { readonly port: number; readonly host: string },
   exposition: Exposition,

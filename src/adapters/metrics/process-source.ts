@@ -1,4 +1,4 @@
-/** This process, as the kernel and Node see it. */
+/** Process metrics from the kernel and the Node runtime. */
 import { readdirSync } from 'node:fs';
 import { processFamilies } from '../../core/metrics/process';
 import { sampled } from '../../core/metrics/family';
@@ -29,7 +29,7 @@ function openFiles(): number | null {
   try {
     return readdirSync('/proc/self/fd').length;
   } catch {
-    // Elsewhere than on Linux.
+    // /proc is only available on Linux.
     return null;
   }
 }

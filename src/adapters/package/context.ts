@@ -1,4 +1,4 @@
-/** What the build of an image is given ("build context"): its Dockerfile, and all that it copies. */
+/** Assembles the Docker build context for an image: the Dockerfile and the files it copies. */
 import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -11,14 +11,16 @@ import { PACKAGE_FOLDER } from '../version';
 import { installedPackages } from './modules';
 
 export interface Program {
-  /** Folder of the package. */
+  /** Root directory of the package. */
   readonly folder: string;
-  /** Folder of the compiled program. */
+  /** Directory of the compiled code. */
   readonly compiled: string;
   readonly packages: readonly PlacedPackage[];
 }
 
-/** This program, unless another folder is named, with what npm has installed for it. */
+/**
+ * Describes the package in `folder` (by default the running one) and its installed dependencies.
+ */
 export function installedProgram(folder = PACKAGE_FOLDER): Program {
   const compiled = join(folder, 'dist');
   if (!existsSync(join(compiled, 'main.js'))) {
@@ -28,7 +30,7 @@ export function installedProgram(folder = PACKAGE_FOLDER): Program {
   return { folder, compiled, packages: installedPackages(folder) };
 }
 
-/** `source` is a file or a folder with all that is in it. */
+/** `source` is a file, or a directory that is included recursively. */
 export type ContextPart =
   | { readonly path: string; readonly text: string }
   | { readonly path: string; readonly source: string };
@@ -51,7 +53,7 @@ export function contextParts(
   ];
 }
 
-/** As Docker wants it, read while it is sent. */
+/** Streams the context as a tar archive, reading files on demand. */
 export const contextTar = (parts: readonly ContextPart[]): Readable => tarStream(entriesOf(parts));
 
 async function* entriesOf(parts: readonly ContextPart[]): AsyncGenerator<TarEntry> {
@@ -59,7 +61,7 @@ async function* entriesOf(parts: readonly ContextPart[]): AsyncGenerator<TarEntr
   for (const part of parts) {
     const files = 'text' in part ? [part] : filesIn(part.path, part.source);
     for await (const file of files) {
-      // Docker would give folders that are not named rights of its own choice.
+      // List parent directories explicitly, or Docker would choose their permissions.
       for (const path of foldersAbove(file.path).filter((each) => !folders.has(each))) {
         folders.add(path);
         yield { path, content: null, mode: 0o755, modifiedAt: SOME_TIME };
@@ -70,18 +72,18 @@ async function* entriesOf(parts: readonly ContextPart[]): AsyncGenerator<TarEntr
   }
 }
 
-/** The same for the same files, whenever they were installed. */
+/** A fixed modification time makes the archive independent of when the files were installed. */
 const SOME_TIME = new Date(0);
 
-/** From the outermost to the innermost. */
+/** Returns the parent directories of `path`, outermost first. */
 function foldersAbove(path: string): readonly string[] {
   const folder = dirname(path);
   return folder === '.' ? [] : [...foldersAbove(folder), folder];
 }
 
 /**
- * Not what is for people who look for errors, what was compiled for this machine, and the packages that a
- * package has within itself: they have places of their own.
+ * Excludes source maps, native add-ons built for this machine, and nested `node_modules`, whose
+ * packages are added separately.
  */
 const LEFT_OUT = /^node_modules$|\.map$|\.node$/;
 

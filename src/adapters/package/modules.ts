@@ -1,4 +1,4 @@
-/** The packages that the program needs to run, as npm has installed them, wherever that is. */
+/** Locates the runtime dependencies, wherever npm installed them. */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '../../core/errors';
@@ -8,7 +8,8 @@ export const installedPackages = (program: string): readonly PlacedPackage[] =>
   placePackages(packageIn(realpathSync(program)), findPackage);
 
 /**
- * Optional ones are left out: they are compiled for this machine, and those who would use them do without.
+ * Optional dependencies are omitted, because they are built for this machine and their dependents
+ * work without them.
  */
 function packageIn(folder: string): Package {
   const text = readFileSync(join(folder, 'package.json'), 'utf8');

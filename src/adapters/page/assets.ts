@@ -1,6 +1,6 @@
 /**
- * The files of the web page, as they are in `src/page`, and the runbooks of its conditions; they are read once,
- * and nothing else is served.
+ * Static files of the web page: the unmodified contents of `src/page`, and the runbooks for its
+ * conditions. They are loaded once, and no other files are served.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -25,10 +25,10 @@ const TYPES: Readonly<Record<string, string>> = {
   '.md': 'text/plain; charset=utf-8',
 };
 
-/** Of the package `uplot`, which draws the lag. */
+/** Files from the `uplot` package, which draws the lag chart. */
 const CHART_FILES = ['uPlot.iife.min.js', 'uPlot.min.css'];
 
-/** By path: `/page.css`. */
+/** Returns the assets keyed by URL path, such as `/page.css`. */
 export function readAssets(): ReadonlyMap<string, Asset> {
   const own = readdirSync(FOLDER)
     .filter((name) => TYPES[extname(name)] !== undefined)

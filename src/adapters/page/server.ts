@@ -1,4 +1,4 @@
-/** The web page: its files, a login by token, and the stream of what happens. Read-only. */
+/** Serves the read-only web page: static files, token login and the event stream. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { limitConnections } from '../control/connection-limits';
 import { answering, readBody, urlOf } from '../control/json-http';
@@ -10,21 +10,21 @@ import { streamOverview } from './stream';
 
 export interface PagePorts {
   readonly token: string;
-  /** Asks the leader, whichever operator that is. */
+  /** Sends a request to the leading operator, which may be this one. */
   readonly ask: Ask;
   readonly log: Log;
-  /** Wall clock, for the end of sessions. */
+  /** Wall clock, used for session expiry. */
   readonly now?: () => number;
 }
 
 const STREAMS_MAX = 64;
 const CONNECTIONS_MAX = 512;
-/** A token, and no more: whoever sends it is nobody yet. */
+/** Login requests are unauthenticated, so allow only enough bytes for a token. */
 const LOGIN_BYTES_MAX = 4 * 1024;
 
 /**
- * Nothing from elsewhere, nothing inline, and no text that is taken for HTML: what a label or a
- * message holds is shown as it is.
+ * Security headers. They forbid external resources, inline code and parsing strings as HTML, so
+ * labels and messages can only be displayed as text.
  */
 const HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':
@@ -35,7 +35,7 @@ const HEADERS: Readonly<Record<string, string>> = {
   'x-content-type-options': 'nosniff',
 };
 
-/** Not listening yet. */
+/** Creates the server. The caller must call `listen`. */
 export function createPageServer(ports: PagePorts): Server {
   const visitors = new Visitors(ports);
   const server = createServer(
@@ -116,7 +116,7 @@ class Visitors {
     response.once('close', () => gone.abort());
     response.writeHead(200, {
       'content-type': 'text/event-stream',
-      // A proxy must not hold it back.
+      // Disable buffering in reverse proxies.
       'x-accel-buffering': 'no',
       ...UNCACHED,
     });

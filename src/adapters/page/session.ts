@@ -1,6 +1,6 @@
 /**
- * Who may look at the web page: whoever knows its token, and then a browser that has a cookie. Nothing
- * is kept about a session; its cookie is signed, and every operator believes it.
+ * Authentication for the web page. A user logs in with the token and receives a signed cookie.
+ * Sessions have no server-side state, so every operator accepts the cookie.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
@@ -18,7 +18,7 @@ export class Sessions {
     return isEqual(this.#sign(`token ${given}`), this.#sign(`token ${this.#token}`));
   }
 
-  /** A `set-cookie` header. */
+  /** Starts a session and returns the value of its `set-cookie` header. */
   begin(nowMs: number, isEncrypted: boolean): string {
     const ends = String(Math.floor(nowMs / 1000) + SESSION_SECONDS);
     const value = `${ends}.${this.#sign(`session ${ends}`)}`;
@@ -26,7 +26,7 @@ export class Sessions {
     return `${COOKIE}=${value}; Path=/; Max-Age=${SESSION_SECONDS}; HttpOnly; SameSite=Strict${secure}`;
   }
 
-  /** `cookies`: the header of that name. */
+  /** Whether the `cookie` header contains a valid, unexpired session. */
   isOpen(cookies: string | undefined, nowMs: number): boolean {
     return (cookies ?? '').split(';').some((each) => {
       const [, ends = '', signature = ''] = SESSION.exec(each.trim()) ?? [];
@@ -41,6 +41,6 @@ export class Sessions {
 
 const SESSION = new RegExp(`^${COOKIE}=(\\d{1,12})\\.([0-9a-f]{64})$`);
 
-/** In constant time. */
+/** Compares in constant time. */
 const isEqual = (a: string, b: string): boolean =>
   a.length === b.length && timingSafeEqual(Buffer.from(a), Buffer.from(b));

@@ -1,17 +1,20 @@
-/** One look at the leader serves everybody who asks the same within a moment. */
+/** Coalesces identical requests to the leading operator and caches the response briefly. */
 import { type Answer } from '../control/json-http';
 import { type Question } from '../control/routes';
 
 export type Ask = (question: Question) => Promise<Answer>;
 
 const LOOK_EVERY_MS = 400;
-/** All who watch one cluster take a tenth of the leader's time at most, however many clusters there are. */
+/**
+ * A response is cached for this multiple of the time it took, up to LOOK_EVERY_MAX_MS. This limits
+ * the viewers of one cluster to a tenth of the leader's time, regardless of the number of clusters.
+ */
 const REST = 9;
 const LOOK_EVERY_MAX_MS = 2_000;
 
 interface Look {
   readonly answer: Promise<Answer>;
-  /** Who asks later gets a new one. */
+  /** Expiry time of the cached response. Infinity while the request is pending. */
   freshUntilMs: number;
 }
 

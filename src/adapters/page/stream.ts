@@ -1,6 +1,6 @@
 /**
- * Tells one browser what has changed, as server-sent events (HTML standard, 9.2). The leader is looked
- * at again and again while somebody watches; whether it is this operator or another one makes no difference.
+ * Streams changes to one browser as server-sent events (HTML standard, section 9.2). The leading
+ * operator, whether local or remote, is polled while the browser is connected.
  */
 import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -10,7 +10,7 @@ import { ignoreAbort } from '../abort';
 
 export interface StreamOptions {
   readonly ask: Ask;
-  /** Empty: the only one, if there is only one. */
+  /** An empty string selects the cluster if there is exactly one. */
   readonly cluster: string;
   readonly signal: AbortSignal;
   readonly everyMs?: number;
@@ -18,7 +18,7 @@ export interface StreamOptions {
 
 const LOOK_EVERY_MS = 400;
 
-/** Until nobody reads any more. */
+/** Runs until `signal` is aborted. */
 export async function streamOverview(
   response: ServerResponse,
   { ask, cluster, signal, everyMs = LOOK_EVERY_MS }: StreamOptions,
@@ -27,7 +27,7 @@ export async function streamOverview(
   let sent: Overview | null = null;
   while (!signal.aborted) {
     const { status, body } = await ask({ method: 'GET', path, body: null });
-    // Who reads slowly is told later, of everything that has changed by then.
+    // Skip updates for a slow client. Its next update will include all changes since the last one.
     if (!response.writableNeedDrain) {
       const known = status === 200 ? (JSON.parse(body) as Overview) : null;
       response.write(

@@ -1,6 +1,7 @@
 /**
- * Certificates of a cluster, made by OpenSSL. The key of their authority is derived from the cluster's
- * own keys: every server and every endpoint can sign what it needs, and nothing has to be stored or sent.
+ * Generates a cluster's certificates with OpenSSL. The CA key is derived from the cluster's keys,
+ * so every server and endpoint can issue its own certificate, and nothing needs to be stored or
+ * distributed.
  */
 import { createECDH, createHmac, createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import { execFile } from 'node:child_process';
@@ -14,17 +15,17 @@ const run = promisify(execFile);
 export interface TlsFiles {
   readonly certificate: string;
   readonly key: string;
-  /** Whoever trusts it trusts every server and endpoint of the cluster. */
+  /** The CA certificate, which verifies every server and endpoint of the cluster. */
   readonly authority: string;
 }
 
 export interface CertificateOptions {
   readonly cluster: string;
-  /** `deriveEndpointKey` of the cluster. */
+  /** The cluster's endpoint key (see `deriveEndpointKey`). */
   readonly secret: Buffer;
-  /** In memory: keys are written there. */
+  /** Must be on an in-memory file system, because private keys are written there. */
   readonly directory: string;
-  /** Host names and addresses under which clients connect; the first is the subject. */
+  /** Host names and addresses that clients connect to. The first becomes the subject. */
   readonly names: readonly string[];
 }
 
@@ -38,7 +39,7 @@ export const tlsFiles = (directory: string): TlsFiles => ({
   authority: join(directory, 'ca.crt'),
 });
 
-/** Writes a new key with its certificate; whoever reads the files meanwhile has the old or the new ones. */
+/** Generates a new key and certificate. Each file is replaced atomically. */
 export async function writeCertificate(options: CertificateOptions): Promise<TlsFiles> {
   const { directory, names } = options;
   const files = tlsFiles(directory);
@@ -64,7 +65,7 @@ export async function writeCertificate(options: CertificateOptions): Promise<Tls
   return files;
 }
 
-/** What clients need to verify the cluster's servers, as PEM. */
+/** Returns the CA certificate in PEM format, for clients to verify the cluster's servers. */
 export async function authorityOf(options: Omit<CertificateOptions, 'names'>): Promise<string> {
   await writeAuthority(options);
   const text = await readFile(tlsFiles(options.directory).authority, 'utf8');
@@ -72,7 +73,10 @@ export async function authorityOf(options: Omit<CertificateOptions, 'names'>): P
   return text;
 }
 
-/** It has another text each time, and always the same name and key: one is as good as another. */
+/**
+ * Each call produces a different CA certificate, but all have the same subject and key and are
+ * interchangeable.
+ */
 async function writeAuthority({
   cluster,
   secret,
@@ -94,7 +98,7 @@ async function writeAuthority({
 function authorityKey(secret: Buffer): string {
   const scalar = createHmac('sha256', secret).update('certificate authority').digest();
   const pair = createECDH(CURVE);
-  // Of 2^32 numbers one is no key of this curve.
+  // About one scalar in 2^32 is not a valid key for this curve.
   pair.setPrivateKey(scalar);
   const point = pair.getPublicKey();
   const text = (bytes: Buffer): string => bytes.toString('base64url');

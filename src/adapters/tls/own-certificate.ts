@@ -1,4 +1,4 @@
-/** A certificate of the user's own: its chain and its private key as PEM, in one file from a Docker secret. */
+/** Loads a user-supplied certificate chain and private key from one PEM file in a Docker secret. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -11,7 +11,7 @@ export interface OwnCertificate extends TlsFiles {
   readonly expiresAt: string;
 }
 
-/** null: there is no such file. Throws what is wrong with it. */
+/** Returns null if the file does not exist. Throws if its content is unusable. */
 export async function ownCertificate(
   file: string,
   directory: string,
