@@ -1,4 +1,7 @@
-/** PgBouncer's console, on its own socket: whoever runs PgBouncer may use it without a password. */
+/**
+ * Connects to PgBouncer's admin console over its Unix socket, where the operating system user that
+ * runs PgBouncer needs no password.
+ */
 import { Client } from 'pg';
 
 export interface ConsoleAddress {
@@ -16,7 +19,7 @@ export async function openConsole({ directory, port }: ConsoleAddress): Promise<
     database: 'pgbouncer',
     connectionTimeoutMillis: CONNECT_MAX_MS,
   });
-  // Whoever uses it sees the error of his command.
+  // Callers see connection errors as failed queries.
   client.on('error', () => undefined);
   await client.connect();
   return client;

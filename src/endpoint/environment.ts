@@ -1,4 +1,4 @@
-/** What an endpoint is told by its container, read once. */
+/** The endpoint's configuration, read once from the container environment. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type EndpointKind } from '../core/endpoint/route';
@@ -8,15 +8,15 @@ import { PEER_PORT, POSTGRES_PORT } from '../core/names';
 export interface EndpointEnvironment {
   readonly cluster: string;
   readonly kind: EndpointKind;
-  /** Where it begins to look; whoever answers names all of them. */
+  /** The servers to contact first. Their responses contain the current list. */
   readonly servers: readonly string[];
-  /** Host names and addresses under which clients connect. */
+  /** Host names and addresses that clients connect to. */
   readonly names: readonly string[];
-  /** Where clients connect. */
+  /** The port for client connections. */
   readonly port: number;
-  /** Where servers are asked. */
+  /** The port of the instance managers' peer API. */
   readonly peerPort: number;
-  /** In memory: it holds a password. */
+  /** Must be on an in-memory file system, because a password is written there. */
   readonly directory: string;
   readonly secretsDirectory: string;
 }
@@ -40,7 +40,7 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): EndpointEnvironm
   };
 }
 
-/** In hexadecimal, as Swarm mounts it. */
+/** Reads the hex-encoded endpoint key from its mounted secret. */
 export async function readKey({ secretsDirectory }: EndpointEnvironment): Promise<Buffer> {
   const key = Buffer.from(
     (await readFile(join(secretsDirectory, 'endpoint'), 'utf8')).trim(),

@@ -1,4 +1,4 @@
-/** Asks one server without a pause what it serves, and hears at once when that changes. */
+/** Long-polls one server for its route report, so that changes are seen immediately. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { askNameServer } from '../adapters/control/name-server';
 import { ROUTE_PATH, type EndpointAnswer } from '../adapters/control/peer-server';
@@ -11,18 +11,18 @@ export interface FollowerOptions {
   readonly server: string;
   readonly exchange: SignedExchange;
   readonly peerPort: number;
-  /** Used by no other endpoint. */
+  /** Unique id of this endpoint. */
   readonly endpoint: string;
-  /** No transaction is open there, and none begins. */
+  /** Whether this endpoint has no open transaction on the server and will not start one. */
   readonly hasLeft: () => boolean;
-  /** null: the server does not answer, and why. */
+  /** If the request failed, `report` is null and `because` gives the cause. */
   readonly onReport: (report: RouteReport | null, because: string) => void;
 }
 
 /** The server answers after a second even when nothing has changed. */
 const ANSWER_MAX_MS = 2500;
 const NAME_MAX_MS = 1000;
-/** Transactions end within moments; the server is asked again after this long in any case. */
+/** Maximum wait for open transactions before polling again. They normally finish much sooner. */
 const LEAVING_MS = 300;
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 1000;
@@ -34,16 +34,16 @@ export class Follower {
   #question: AbortController | null = null;
   #retryMs = RETRY_MS;
   #address: string | null = null;
-  /** What the question under way says. */
+  /** The `isHeld` value sent in the pending request. */
   #toldToHaveLeft = false;
-  /** Ends the wait until transactions are over. */
+  /** Wakes `#untilLeft`. */
   #leaving: (() => void) | null = null;
 
   constructor(options: FollowerOptions) {
     this.#options = options;
   }
 
-  /** Until it is closed. */
+  /** Polls until `close` is called. */
   async run(): Promise<void> {
     while (!this.#ended.signal.aborted) {
       try {
@@ -60,7 +60,7 @@ export class Follower {
     }
   }
 
-  /** There is something to tell the server: the question under way is asked anew. */
+  /** Sends a new request promptly so that the server learns of a change in `hasLeft`. */
   askAnew(): void {
     if (this.#leaving !== null) this.#leaving();
     else if (this.#toldToHaveLeft !== this.#options.hasLeft()) this.#question?.abort();
@@ -73,8 +73,9 @@ export class Follower {
   }
 
   /**
-   * The next question says that no transaction is open there any more, and PostgreSQL's stop waits for that.
-   * One that was under way would have to be given up with its connection.
+   * Delays the next request until it can report that no transaction is open, which the server
+   * awaits before stopping PostgreSQL. A request sent earlier would have to be aborted, losing its
+   * connection.
    */
   async #untilLeft(): Promise<void> {
     if (this.#options.hasLeft()) return;
@@ -110,11 +111,12 @@ export class Follower {
   }
 
   /**
-   * PgBouncer must not try to connect to a server that is gone: while its last attempt has failed it refuses
-   * its clients, and does not let them wait. If only a connection has broken, they wait for a moment.
+   * Reports the server as unreachable on the first failure. PgBouncer must not try to connect to a
+   * dead server, because after a failed attempt it rejects clients instead of queuing them. If only
+   * the connection broke, clients are merely paused briefly.
    */
   async #failed(because: string): Promise<void> {
-    // Another container may be that server by now.
+    // The container may have been replaced, so resolve its address again.
     this.#address = null;
     this.#digest = null;
     this.#options.onReport(null, because);

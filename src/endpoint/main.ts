@@ -1,4 +1,4 @@
-/** An endpoint: PgBouncer, and whoever tells it which server is primary. */
+/** The endpoint process, which runs PgBouncer and routes it to the appropriate servers. */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { endpointOf } from '../adapters/control/peer-server';
@@ -14,10 +14,10 @@ import { parseEnvironment, readKey, type EndpointEnvironment } from './environme
 import { Follower } from './follower';
 import { Pooler } from './pooler';
 
-/** A certificate is good for a year; Node's timers cannot wait for more than 24 days. */
+/** Certificates are valid for a year, but Node's timers are limited to about 24 days. */
 const RENEW_EVERY_MS = 20 * 24 * 60 * 60_000;
 
-/** Runs until SIGTERM or SIGINT, or until PgBouncer ends; the process's exit code. */
+/** Runs until SIGTERM, SIGINT or the exit of PgBouncer. Returns the process exit code. */
 export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number> {
   const environment = parseEnvironment(variables);
   const { cluster, kind, directory, port } = environment;
@@ -80,7 +80,7 @@ interface GuideParts {
   readonly log: Log;
 }
 
-/** Follows every server of the cluster, and decides anew with each of their answers. */
+/** Watches every server of the cluster and recomputes the route when a report changes. */
 class Guide {
   readonly #environment: EndpointEnvironment;
   readonly #parts: GuideParts;
@@ -97,7 +97,7 @@ class Guide {
     this.#follow(environment.servers);
   }
 
-  /** Those that wait for it hear that no transaction is open. */
+  /** Notifies the servers that are waiting for this endpoint's transactions to finish. */
   tellServers(): void {
     for (const follower of this.#followers.values()) follower.askAnew();
   }

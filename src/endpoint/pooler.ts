@@ -1,6 +1,6 @@
 /**
- * PgBouncer, told where the clients go. While there is nowhere to go it is paused: transactions that
- * are open may end, and whoever wants to begin one waits.
+ * Runs PgBouncer and applies routes to it. While no server is available, PgBouncer is paused: open
+ * transactions can finish, and new ones wait.
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,21 +20,21 @@ import { openConsole } from './console';
 export interface PoolerOptions {
   readonly directory: string;
   readonly port: number;
-  /** null: there is no certificate. */
+  /** null if no certificate is available. */
   readonly tls: TlsFiles | null;
-  /** Of the role that looks up the passwords of others. */
+  /** Credentials of the role that looks up other roles' passwords. */
   readonly login: EndpointLogin;
   readonly log: Log;
-  /** Some server may have no transaction of its clients any more. */
+  /** Called when `hasLeft` may have become true for a server. */
   readonly onLeft: () => void;
 }
 
-/** Where Debian and Ubuntu have it. */
+/** The installation path on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
 const START_POLL_MS = 5;
 const START_MAX_MS = 10_000;
 const HELD_POLL_MS = 2;
-/** Transactions that are under way when the container is to end. */
+/** Grace period for open transactions at shutdown. */
 const END_MAX_MS = 8000;
 
 export class Pooler {
@@ -43,7 +43,7 @@ export class Pooler {
   readonly #child: ChildProcess;
   readonly exited: Promise<void>;
   #console: Client;
-  /** It waits for an answer as long as a transaction is open. */
+  /** A separate connection for PAUSE, which blocks while any transaction is open. */
   #pausing: Client;
   #wanted: Route = { kind: 'held', because: 'nothing is known of the servers yet' };
   #applied: Route | null = null;
@@ -105,7 +105,7 @@ export class Pooler {
     void this.#apply();
   }
 
-  /** No transaction is open on this server, and none begins. */
+  /** Whether no transaction is open on the server and none will start. */
   hasLeft(server: string): boolean {
     if (this.#isHeld) return true;
     const route = this.#applied;
@@ -117,12 +117,12 @@ export class Pooler {
     void this.#apply();
   }
 
-  /** Reads its files again: a certificate that was renewed. */
+  /** Reloads PgBouncer's files, to pick up a renewed certificate. */
   async reload(): Promise<void> {
     await this.#console.query('RELOAD');
   }
 
-  /** Returns when it has ended: transactions may end first, for a bounded time. */
+  /** Stops PgBouncer and waits for it to exit, giving open transactions END_MAX_MS to finish. */
   async end(): Promise<void> {
     this.#child.kill('SIGINT');
     const isGone = await Promise.race([
@@ -166,12 +166,16 @@ export class Pooler {
         this.#options.log.warn('Could not pause PgBouncer', { error: messageOf(error) });
       },
     );
-    // In session pooling a server is used as long as its client is there: those without a transaction end.
+    // With session pooling, a client holds its server connection until it disconnects. Close those
+    // that are not in a transaction.
     await this.#console.query('RECONNECT');
     void this.#untilHeld();
   }
 
-  /** PgBouncer sees that it is paused only when something happens, or three times a second. */
+  /**
+   * Wakes PgBouncer repeatedly. When idle, it checks whether a pause is complete only three times
+   * per second.
+   */
   async #untilHeld(): Promise<void> {
     while (this.#isPaused && !this.#isHeld && !this.#hasEnded) {
       // Only a wake-up call. If the console is broken, the next route change logs the error.
@@ -199,7 +203,7 @@ export class Pooler {
     await this.#endOthers(to.map(({ address }) => address));
   }
 
-  /** The command before waits for its answer still. */
+  /** Replaces the PAUSE connection, which is still blocked on the cancelled command. */
   async #renewPausing(): Promise<void> {
     const given = this.#pausing;
     const { directory, port } = this.#options;
@@ -209,7 +213,10 @@ export class Pooler {
     });
   }
 
-  /** Whoever waits for an answer of a server that is gone would wait until TCP gives up. */
+  /**
+   * Disconnects clients of servers that are no longer in the route. If a server is down, they would
+   * otherwise hang until TCP times out.
+   */
   async #endOthers(addresses: readonly string[]): Promise<void> {
     const { rows: servers } = await this.#console.query<ServerRow>('SHOW SERVERS');
     const left = servers.filter(({ addr, link }) => link !== '' && !addresses.includes(addr));
@@ -229,7 +236,7 @@ export class Pooler {
 
 interface ServerRow {
   readonly addr: string;
-  /** The client that uses it; empty: nobody. */
+  /** The `ptr` of the client using this connection, or an empty string if it is unused. */
   readonly link: string;
 }
 
@@ -252,7 +259,9 @@ async function writeWhole(path: string, text: string): Promise<void> {
   await rename(`${path}.new`, path);
 }
 
-/** As soon as it listens. */
+/**
+ * Retries `open` until PgBouncer is listening. Throws if PgBouncer exits or START_MAX_MS passes.
+ */
 async function untilOpen<T>(open: () => Promise<T>, exited: Promise<void>): Promise<T> {
   const giveUpAtMs = performance.now() + START_MAX_MS;
   const gone = new AbortController();
