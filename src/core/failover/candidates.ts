@@ -1,6 +1,6 @@
 /**
- * Who may become primary when the present one is gone, and why the others may not. One place for
- * the failover, for `pgswarm why` and for status.
+ * Determines which servers may be promoted if the primary fails, and why the others may not.
+ * Failover, `pgswarm why` and the status all use this module.
  */
 import { compareLsn, furthestLsn, lagBytes, type Lsn } from '../postgres/lsn';
 import { isDelayed, wayToTakeOver, whyDelayed } from '../replication/delayed';
@@ -23,22 +23,22 @@ export interface Candidate {
 export interface Rejection {
   readonly server: string;
   readonly because: string;
-  /** It may clear by itself within moments. */
+  /** The obstacle is transient and may clear within moments. */
   readonly isPassing: boolean;
 }
 
 export interface Judgement {
-  /** The best first. */
+  /** The eligible candidates, best first. */
   readonly fit: readonly Candidate[];
   readonly rejected: readonly Rejection[];
-  /** How far the old primary is known to have got; null when nobody has heard of it. */
+  /** The highest LSN that the old primary is known to have written; null if none was reported. */
   readonly knownLsn: Lsn | null;
 }
 
 const POSITION_UNKNOWN =
   'it has been started again and still reads its own WAL: nobody knows yet how far it is';
 
-/** Judges every server but the recorded primary, for the case that the primary is gone. */
+/** Evaluates every server except the recorded primary as a failover candidate. */
 export function judgeCandidates(view: View): Judgement {
   const knownLsn = knownEnd(view);
   if (isShared(view)) return judgeOnSharedStorage(view, knownLsn);
@@ -47,7 +47,7 @@ export function judgeCandidates(view: View): Judgement {
   for (const server of view.servers) {
     if (server.name === view.state.primary) continue;
     const flaw = flawOf(server, view);
-    // Whoever accepts a loss need not wait until it is known.
+    // If the user accepts data loss, there is no need to wait for the standby's final LSN.
     const isAccepted = view.state.request?.acceptsLoss === true;
     const receivedLsn =
       receivedBy(server) ?? (isAccepted ? (server.asStandby?.replayedLsn ?? null) : null);
@@ -66,11 +66,15 @@ export function judgeCandidates(view: View): Judgement {
   return { fit, rejected, knownLsn };
 }
 
-/** Whoever sees the data has all of it. Who has it in its own folder needs no copy, and goes first. */
+/**
+ * On shared storage, any server that can read the data has all of it. The server whose own folder
+ * holds the data ranks first, because it needs no copy.
+ */
 function judgeOnSharedStorage(view: View, knownLsn: Lsn | null): Judgement {
   const fit: Candidate[] = [];
   const rejected: Rejection[] = [];
-  // A primary that has not copied the data yet has had no lease, and so needs nobody's promise to go on.
+  // A primary that has not copied the data yet has never held a lease and cannot be running on
+  // promises, so candidates need not be its peers.
   const hasData = holderOf(view.state) === view.state.primary;
   const placed = hasData ? view : { ...view, state: { ...view.state, contract: null } };
   for (const server of view.servers) {
@@ -89,7 +93,7 @@ function judgeOnSharedStorage(view: View, knownLsn: Lsn | null): Judgement {
   return { fit: fit.toSorted((a, b) => rankOf(b) - rankOf(a)), rejected, knownLsn };
 }
 
-/** The most data first, then the most copies of logical slots, then what the user prefers, then the name. */
+/** Ranks by highest received LSN, then fewest lost logical slots, then priority, then name. */
 const byRank =
   (view: View) =>
   (a: Candidate, b: Candidate): number =>
@@ -99,13 +103,13 @@ const byRank =
     a.server.name.localeCompare(b.server.name);
 
 /**
- * The end of the primary's WAL, as far as anybody has heard: from the primary itself in this term,
- * and from the standbys that were connected to it. At least this much was written.
+ * A lower bound on the end of the primary's WAL, from its own reports in this term and from the
+ * standbys that were connected to it.
  */
 export function knownEnd(view: View): Lsn | null {
   const { state, primary } = view;
   const last = primary?.lastReport;
-  // A restored copy says nothing of the data that is set aside.
+  // The LSN of a restored copy does not apply to the original data, which was set aside.
   const isOwn = last?.obeys?.term === state.term && last.restored === null;
   const said = isOwn ? endSaidBy(last.postgres) : null;
   const heard = view.servers.map(({ asStandby }) => asStandby?.upstreamLsn ?? null);
@@ -117,7 +121,10 @@ function endSaidBy(postgres: NonNullable<ServerView['report']>['postgres']): Lsn
   return postgres.state === 'stopped' ? (postgres.control?.endLsn ?? null) : null;
 }
 
-/** Where the WAL of an old primary ends that was stopped in order, and has said so since. */
+/**
+ * The old primary's end of WAL, if it reported a clean shutdown in answer to the current roll call;
+ * otherwise null.
+ */
 export function endOfStopped({ state, primary }: View): Lsn | null {
   const report = primary?.report;
   if (report?.postgres.state !== 'stopped' || report.restored !== null) return null;
@@ -129,8 +136,8 @@ export function endOfStopped({ state, primary }: View): Lsn | null {
 }
 
 /**
- * Of a running standby; null while it has not read all of its own WAL. One that is delayed on purpose never
- * has: what counts of it is what it has replayed.
+ * The highest LSN that a running standby has received; null until it has read all its local WAL. A
+ * delayed standby may never reach that point, so its replay LSN is used instead.
  */
 export function receivedBy({ asStandby, spec }: ServerView): Lsn | null {
   if (asStandby === null) return null;
@@ -139,7 +146,10 @@ export function receivedBy({ asStandby, spec }: ServerView): Lsn | null {
   return isKnown ? furthestLsn([receivedLsn, replayedLsn]) : null;
 }
 
-/** Who still takes WAL from the old primary may have more in a moment, and confirms it. */
+/**
+ * A standby that still streams from the old primary may receive and acknowledge more WAL, so its
+ * LSN is not final.
+ */
 const isStillFed = ({ asStandby }: ServerView, { change }: ClusterState): boolean =>
   change !== null && change.harmless !== null && asStandby?.receiver?.status === 'streaming';
 
@@ -147,7 +157,7 @@ type Flaw = Omit<Rejection, 'server'>;
 const passing = (because: string): Flaw => ({ because, isPassing: true });
 const lasting = (because: string): Flaw => ({ because, isPassing: false });
 
-/** What forbids a promotion whatever the server's data is worth; null when nothing does. */
+/** Why the server cannot be promoted, regardless of its LSN; null if there is no obstacle. */
 function flawOf(server: ServerView, view: View): Flaw | null {
   return flawOfPlace(server, view) ?? flawOfMoment(server, view) ?? flawOfData(server, view);
 }
@@ -164,7 +174,10 @@ function flawOfPlace(server: ServerView, view: View): Flaw | null {
   return because === null ? null : lasting(because);
 }
 
-/** Whom the primary has never had as a peer it does not ask before it goes on without a leader. */
+/**
+ * Without a leading operator, the primary asks only its peers for promises. Promoting any other
+ * server could therefore cause split-brain.
+ */
 function flawOfPeer(name: string, view: View): string | null {
   const { contract, request, primary } = view.state;
   if (priorityOf(name, view) === 0) return 'its priority is 0 (failover.priorities)';
@@ -174,9 +187,9 @@ function flawOfPeer(name: string, view: View): string | null {
 }
 
 /**
- * One that is delayed on purpose is promoted when a person asks for it, whatever is lost. It is no
- * peer: an old primary that nobody reaches may go on without its promise, so that the end of the
- * lease proves nothing, and the person must vouch for that, too.
+ * A delayed standby is promoted only if the user requests it and accepts the data loss. Because it
+ * is not a peer, an unreachable primary can keep running without its promise. Lease expiry
+ * therefore proves nothing, and the user must also confirm that the primary is dead.
  */
 function flawOfLate({ name, spec, asStandby }: ServerView, { state }: View): string | null {
   const late = whyDelayed(spec);
@@ -195,7 +208,7 @@ function flawOfMoment(server: ServerView, { state, nowMs }: View): Flaw | null {
   const { report, lastSeenMs } = server;
   if (report === null) return null;
   const rollCall = state.change?.phase === 'electing' ? state.change.id : null;
-  // Whoever has answered is free, and stays so: it answers only when no promise runs any more.
+  // A standby answers the roll call only after its promises have expired, and gives no new ones.
   if (rollCall !== null && report.obeys?.rollCall === rollCall) {
     return isStillFed(server, state) ? passing('it still streams from the old primary') : null;
   }
@@ -211,7 +224,8 @@ function flawOfData({ asStandby, report }: ServerView, { state }: View): Flaw | 
   if (asStandby === null) {
     const doing = report?.busy ?? report?.postgres.state ?? 'unknown';
     const because = `it is not running as a standby (it is ${doing})`;
-    // A former primary starts as a standby only when it has compared itself with the present one.
+    // A former primary cannot start as a standby until it has compared its WAL with the current
+    // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;
     return isFormer ? lasting(because) : passing(because);
   }
@@ -225,7 +239,7 @@ function flawOfData({ asStandby, report }: ServerView, { state }: View): Flaw | 
   return because === null ? null : lasting(because);
 }
 
-/** Its position, which may be the furthest, says nothing then. */
+/** The LSN of a standby that replayed stray WAL is meaningless, even if it is the highest. */
 const strayFrom = (strayLsn: Lsn | undefined): string | null =>
   strayLsn === undefined
     ? null
@@ -245,7 +259,7 @@ interface Field {
   readonly knownLsn: Lsn | null;
 }
 
-/** Why this one's data does not do; null when it does. */
+/** Why promoting this candidate could lose more data than is allowed; null if it is acceptable. */
 function lossOf(
   { server, receivedLsn }: Candidate,
   { view, standbys, knownLsn }: Field,

@@ -1,8 +1,8 @@
 /**
- * Under what the primary of a term accepts writes. The record and the primary may differ on the
- * way from one contract to another, and only so that the primary knows of at least as many peers,
- * of no longer a lease, and skips no more of its peers than the record says:
- * docs/development/decisions/007.
+ * The contract defines the conditions under which a term's primary accepts writes. While it is
+ * being changed, the primary's copy may differ from the state record, but only in the safe
+ * direction: the primary knows at least the recorded peers, its lease is no longer, and it skips no
+ * more peers. See docs/development/decisions/007.
  */
 import { isFed } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
@@ -11,21 +11,22 @@ import { isShared } from '../shared-storage/shared-storage';
 import { type ServerView, type View } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 
-/** A peer that has not been heard for so long is not waited for when promises are asked. */
+/** A peer that has not reported for this long is removed from the contract. */
 const PEER_SILENCE_MAX_MS = 60_000;
 
-/** How many of its peers the primary may do without when it asks for promises. */
+/** The number of peers whose promise the primary does not need. */
 export const skippedBy = (contract: Contract | null): number => contract?.maySkip ?? 0;
 
-/** What the spec calls for now; null: no lease. */
+/** The contract that the spec currently requires; null means no lease. */
 export function wantedContract(view: View): Contract | null {
   const peers = view.servers.filter((server) => isPeer(server, view)).map(({ name }) => name);
   return contractOf(view, peers, canSkip(view.primary, view));
 }
 
 /**
- * The contract that a new primary gets together with its name. Who does not run now could only veto
- * its promises, as an old primary that is on its way back; it is taken in when it streams.
+ * The contract recorded in the same write that names a new primary. Servers that are not running,
+ * such as a failed primary that is rejoining, are omitted because their missing promises could stop
+ * the new primary. They are added once they stream.
  */
 export function contractOfNewPrimary(view: View, primary: string): Contract | null {
   const { change } = view.state;
@@ -41,11 +42,11 @@ export function contractOfNewPrimary(view: View, primary: string): Contract | nu
   return contractOf(view, peers, canSkip(successor, view));
 }
 
-/** What the primary is told. */
+/** The contract sent to the primary in its assignment. */
 export function assignedContract(view: View): Contract | null {
   const recorded = view.state.contract;
   const wanted = wantedContract(view);
-  // A lease is taken away only after the record has ceased to rely on it.
+  // The lease requirement is lifted only after the state record no longer relies on it.
   if (wanted === null || recorded === null) return wanted ?? recorded;
   return skipping(Math.min(skippedBy(recorded), skippedBy(wanted)), {
     ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
@@ -54,8 +55,8 @@ export function assignedContract(view: View): Contract | null {
 }
 
 /**
- * What can be written before the primary is told: fewer peers, a longer lease, or none; and that more of
- * the peers are skipped, once there are enough of them.
+ * Applies the changes that must be recorded before the primary learns of them: fewer peers, a
+ * longer lease, no lease, or a higher `maySkip` once there are enough peers.
  */
 export function narrowedContract(view: View): Contract | null {
   const recorded = view.state.contract;
@@ -63,13 +64,14 @@ export function narrowedContract(view: View): Contract | null {
   if (wanted === null || recorded === null) return null;
   const ttlMs = Math.max(recorded.ttlMs, wanted.ttlMs);
   const [skipped, toSkip] = [skippedBy(recorded), skippedBy(wanted)];
-  // Too few would be left to answer for the primary before it knows that it needs them all.
+  // Keep all peers until the primary has confirmed the lower `maySkip`. Otherwise too few might
+  // remain to prove that it cannot run on promises.
   if (toSkip < skipped) return skipping(skipped, { ttlMs, peers: recorded.peers });
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
   return skipping(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
 }
 
-/** Whether the primary has said that it lives under what it is told now. */
+/** Whether the primary has acknowledged the assigned contract in the current term. */
 export function isContractUnderstood({ state, primary }: View, assigned: Contract | null): boolean {
   const obeys = primary?.report?.obeys;
   return obeys?.term === state.term && isSameContract(obeys.contract, assigned);
@@ -85,14 +87,14 @@ function contractOf(
 ): Contract | null {
   const { mode, ttlMs } = spec.failover;
   if (mode === 'manual') return null;
-  // One that may be skipped must leave one that has promised.
+  // A peer may be skipped only if at least one other peer remains to give a promise.
   return skipping(isSkipping && peers.length > 1 ? 1 : 0, { ttlMs, peers: peers.toSorted() });
 }
 
 const skipping = (maySkip: number, contract: Contract): Contract =>
   maySkip === 0 ? contract : { ...contract, maySkip };
 
-/** Of one that is silent it stays as it is: what it needs then is what it was told. */
+/** If the primary is not reporting, keep the recorded value: it still uses its last assignment. */
 function canSkip(primary: ServerView | null, { state }: View): boolean {
   const report = primary?.report ?? null;
   if (report === null) return skippedBy(state.contract) > 0;
@@ -100,8 +102,9 @@ function canSkip(primary: ServerView | null, { state }: View): boolean {
 }
 
 /**
- * Only who has followed this primary, itself or through others, can take its place; one that is long gone would only veto
- * promises. It is left out only while the primary is there to take it in again.
+ * A server becomes a peer by replicating from this primary, directly or through a cascade. A
+ * long-absent peer is removed because it cannot give promises, but only while the primary is
+ * running and can add it again.
  */
 function isPeer(server: ServerView, view: View): boolean {
   const { name, spec, lastSeenMs } = server;
@@ -113,8 +116,9 @@ function isPeer(server: ServerView, view: View): boolean {
 }
 
 /**
- * Also by what the primary says, which is ahead of the record: were a peer taken back whose stream
- * breaks, the record could name one that the primary has just been told to forget.
+ * Also checks the contract that the primary reports, which can be ahead of the state record. If a
+ * new peer were withdrawn when its stream breaks, the record could list a peer that the primary has
+ * just been told to drop.
  */
 function isKnownPeer(name: string, { state, primary }: View): boolean {
   const obeys = primary?.report?.obeys;

@@ -1,50 +1,50 @@
 /**
- * Who leads among the operators. The leader renews a record in Swarm's Raft store; followers watch
- * it change. Only durations on one machine's own monotonic clock are ever compared.
+ * Leader election among the operators. The leader renews a record in Swarm's Raft store, and
+ * followers watch it for changes. Only durations on one machine's monotonic clock are compared.
  *
- * Invariant: two operators never both believe that they lead. A leader believes it for
- * `leaseMs` from the *start* of its last successful renewal. A follower reads that renewal after it
- * was written, so after it was started, and waits longer than `leaseMs` from there; its own write
- * is a compare-and-set, and fails if the leader renewed in the meantime.
+ * Invariant: at most one operator considers itself the leader. Leadership lasts for `leaseMs` from
+ * the *start* of the last successful renewal. A follower can read that renewal only after it
+ * started, and then waits longer than `leaseMs`. The takeover is a compare-and-set, which fails if
+ * the leader has renewed in the meantime.
  */
 
 /** The record `pgswarm.leader`. */
 export interface LeaderRecord {
-  /** Id of the operator that leads: one per start of the program, so that a restart is somebody else. */
+  /** Id of the leading operator. It is unique per process, so a restarted operator has a new id. */
   readonly holder: string;
-  /** `host:port` of its API on the control network. */
+  /** `host:port` of the leader's API on the control network. */
   readonly address: string;
-  /** +1 at every renewal. */
+  /** Incremented at every renewal. */
   readonly counter: number;
-  /** +1 whenever somebody takes over. */
+  /** Incremented at every takeover. */
   readonly epoch: number;
-  /** The holder has stopped acting: nobody needs to wait. */
+  /** The holder has stopped acting, so a successor need not wait for the leadership to expire. */
   readonly released: boolean;
-  /** Released for the operator on this node; the others wait a moment for it. null: for anybody. */
+  /** The node whose operator has first claim on a released leadership; null for no preference. */
   readonly handedTo: string | null;
 }
 
-/** What an operator writes about itself when it takes over. */
+/** The identity that an operator records when it takes over. */
 export type Self = Pick<LeaderRecord, 'holder' | 'address'> & { readonly node: string };
 
 export interface LeadershipTiming {
   /** Time between the starts of two renewals. */
   readonly renewEveryMs: number;
-  /** Time between two looks of a follower. */
+  /** How often a follower polls the record. */
   readonly lookEveryMs: number;
-  /** How long a leader leads after the start of its last successful renewal. */
+  /** How long leadership lasts, from the start of the last successful renewal. */
   readonly leaseMs: number;
-  /** What two clocks may differ by over one lease, and more: clocks drift by far less than 1 %. */
+  /** Allowance for clock drift over one lease. Actual drift is far below 1%. */
   readonly driftMs: number;
-  /** After this long without an answer of the store, a call has failed. */
+  /** Timeout for each call to the store. */
   readonly callTimeoutMs: number;
-  /** For so long nobody but the operator that it was handed to takes a released leadership. */
+  /** How long a released leadership is reserved for the operator on `handedTo`. */
   readonly handOverMs: number;
 }
 
 /**
- * Two renewals may fail before the third comes too late. A leader may grant no lease that is longer than what
- * is left of its own: renewed every second it can always grant the default in full.
+ * These values tolerate two consecutive failed renewals. A primary's lease may not outlast the
+ * remaining leadership; renewing every second lets the leader grant the default lease in full.
  */
 export const LEADERSHIP_TIMING: LeadershipTiming = {
   renewEveryMs: 1_000,
@@ -55,16 +55,19 @@ export const LEADERSHIP_TIMING: LeadershipTiming = {
   handOverMs: 2_000,
 };
 
-/** What one operator knows. Times are its own monotonic clock's. */
+/** One operator's view of the election. Times are on its own monotonic clock. */
 export interface LeadershipView {
   readonly self: Pick<Self, 'holder' | 'node'>;
-  /** The newest record that it has read or written; null when there is none. */
+  /** The latest record that this operator has read or written; null if there is none. */
   readonly record: LeaderRecord | null;
-  /** When it had first read a record with this epoch and counter. */
+  /** When this operator first read a record with this epoch and counter. */
   readonly firstSeenMs: number;
-  /** Its own reign; null when it does not lead. */
+  /** This operator's current period of leadership; null if it is not the leader. */
   readonly reign: Reign | null;
-  /** Until when leases of its own last reign may run: it may have been given up early. */
+  /**
+   * When the leases that this operator granted as leader expire at the latest. They can outlast a
+   * leadership that ended early.
+   */
   readonly ownLeasesEndMs: number;
   readonly nowMs: number;
 }
@@ -76,21 +79,22 @@ export interface Reign {
 }
 
 export type LeadershipMove =
-  /** Leads: write the counter + 1. */
+  /** This operator leads and should increment the counter. */
   | { readonly kind: 'renew' }
-  /** Another one leads, or did until a moment ago. */
+  /** Another operator leads, or did until recently. */
   | { readonly kind: 'follow' }
-  /** Write the own name with the epoch + 1. */
+  /** Record this operator as the holder and increment the epoch. */
   | {
       readonly kind: 'takeOver';
       readonly because: string;
       /**
-       * No lease that the predecessor has granted to a primary is running any more: none is longer
-       * than what is left of its grantor's reign. Not so when the reign was given up early.
+       * All leases that the predecessor granted to primaries have expired, because no lease extends
+       * past the expiry of its grantor's leadership. This does not hold if the leadership ended
+       * early.
        */
       readonly areLeasesOver: boolean;
     }
-  /** Stop acting now. */
+  /** Stop acting as leader immediately. */
   | { readonly kind: 'standDown'; readonly because: string };
 
 export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMING): LeadershipMove {
@@ -120,7 +124,7 @@ export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMIN
     if (isForOther && silentMs < timing.handOverMs) return { kind: 'follow' };
     return takeOver(`${record.holder} has released it.`, false);
   }
-  // Our own name from an earlier reign: nobody has taken over, and we have stood down ourselves.
+  // This operator stood down, and no other operator has taken over since.
   if (record.holder === self.holder) {
     return takeOver('Nobody else has taken over.', nowMs >= view.ownLeasesEndMs);
   }
@@ -128,7 +132,7 @@ export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMIN
   return takeOver(`${record.holder} has not renewed for ${silentMs} ms.`, true);
 }
 
-/** How long a reign lasts if nothing renews it; 0 or less when it is over. */
+/** Time until the leadership expires unless renewed; zero or negative if it has expired. */
 export function leadershipLeftMs(
   reign: Reign,
   nowMs: number,
@@ -144,8 +148,8 @@ export const renewed = (record: LeaderRecord): LeaderRecord => ({
 });
 
 /**
- * Without a leader record its last epoch is still in what leaders have written into the clusters'
- * records: whoever began below it could write nothing any more, and no server would obey.
+ * The highest leader epoch in the clusters' records, used if the leader record is missing. A leader
+ * with a lower epoch could not write those records, and servers would reject its assignments.
  */
 export const lastEpochIn = (records: readonly unknown[]): number =>
   Math.max(
@@ -156,7 +160,7 @@ export const lastEpochIn = (records: readonly unknown[]): number =>
     }),
   );
 
-/** The record that a take-over writes. `lastEpoch`: where there is no record. */
+/** The record that a takeover writes. `lastEpoch` is used only if no record exists. */
 export function takenOver(
   record: LeaderRecord | null,
   { holder, address }: Self,
@@ -166,7 +170,7 @@ export function takenOver(
   return { holder, address, counter: 0, epoch, released: false, handedTo: null };
 }
 
-/** The record that a leader leaves behind when it stops by itself, for one node or for anybody. */
+/** The record that a leader writes when it resigns, optionally naming its successor's node. */
 export const released = (record: LeaderRecord, handedTo: string | null = null): LeaderRecord => ({
   ...renewed(record),
   released: true,

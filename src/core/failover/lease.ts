@@ -1,54 +1,59 @@
 /**
- * The arithmetic of a primary's lease. The instance counts from the moment it sent the heartbeat,
- * the leader from the later moment it answered: the instance is always the earlier one, as long as
- * its clock does not run slower than the leader's by more than the allowance. Everything below is
- * counted back from the end, so that the last process is gone before the leader may go on.
+ * Timing of a primary's lease. The instance manager counts from when it sent the heartbeat, and the
+ * leading operator from when it responded. The lease therefore expires on the instance first,
+ * provided that clock drift stays within the allowance. The deadlines below are computed backwards
+ * from expiry, so that PostgreSQL has exited before the operator may promote a standby.
  *
  *   sent ──── heartbeats may go missing ────▶ stop ──▶ SIGQUIT ──▶ SIGKILL ──▶ gone ─ drift ─▶ end
  *
- * The margins are chosen by `npm run bench:fence`. PostgreSQL 15 with 50 writing sessions, on two cores
- * for which some 16 other programs competed; milliseconds, each 10 times:
+ * The margins are based on `npm run bench:fence`, using PostgreSQL 15 with 50 writing sessions on
+ * two cores shared with about 16 other programs. Times are in milliseconds, over 10 runs each:
  *
  *                                        median   min   max
- *   SIGINT until all are gone               101    76   183
- *   SIGQUIT until all are gone               54    35    84
+ *   SIGINT until all have exited            101    76   183
+ *   SIGQUIT until all have exited            54    35    84
  *   SIGKILL until it is sent to all          52    17    86
- *   SIGKILL until all are gone               62    43   177
+ *   SIGKILL until all have exited            62    43   177
  *   the guard, from its deadline             72    52   107
  *
- * Most of that is waiting for a processor. A process that was sent SIGKILL acknowledges nothing any
- * more; what is left of it then is memory that the kernel takes apart.
+ * Most of this time is spent waiting for a CPU. A process cannot acknowledge commits after SIGKILL
+ * has been sent; the kernel only has to release its memory.
  */
 import { errorAt, type Finding } from '../spec/findings';
 import { HEARTBEAT_MS } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 
-/** So many heartbeats may go unanswered before a primary that runs well is stopped. */
+/** The number of heartbeats that may go unanswered without stopping a healthy primary. */
 export const HEARTBEATS_MISSED_MAX = 2;
-/** And the answer to the next one may take so long. */
+/** Time allowed for the response to the heartbeat that follows the missed ones. */
 export const ANSWER_ROOM_MS = 600;
-/** Refuse new connections and `pg_ctl stop -m fast`: what is in flight is rolled back. */
+/**
+ * Time allowed for a fast shutdown, which refuses new connections and rolls back open transactions.
+ */
 export const STOP_BUDGET_MS = 400;
-/** From SIGQUIT (backends leave without cleaning up) to SIGKILL. */
+/** Time between SIGQUIT (backends exit without cleanup) and SIGKILL. */
 export const QUIT_MARGIN_MS = 250;
-/** From SIGKILL to the last process gone, on a machine under load. */
+/** Time between SIGKILL and the exit of the last process, on a loaded machine. */
 export const KILL_MARGIN_MS = 250;
-/** At least this for two clocks, and for the timers of a busy process. */
+/** Minimum allowance for clock drift and for late timers in a busy process. */
 export const DRIFT_MIN_MS = 100;
-/** A disciplined clock is slewed by 500 ppm at most, two apart by 1000; twice that is allowed. */
+/**
+ * A disciplined clock is slewed by at most 500 ppm, so two clocks diverge by at most 1000 ppm. The
+ * allowance is twice that.
+ */
 export const DRIFT_PPM = 2000;
-/** A longer lease only makes everybody wait for a primary that is gone. */
+/** A longer lease would only delay failover. */
 export const TTL_MAX_MS = 5 * 60_000;
 
-/** Moments after the heartbeat was sent, on the instance's monotonic clock. */
+/** Offsets from the time the heartbeat was sent, on the instance manager's monotonic clock. */
 export interface LeaseTimes {
-  /** Not renewed until here: refuse connections, stop fast. */
+  /** Refuse connections and begin a fast shutdown unless the lease has been renewed. */
   readonly stopAtMs: number;
   readonly quitAtMs: number;
   readonly killAtMs: number;
-  /** Nothing of PostgreSQL is left. */
+  /** All PostgreSQL processes have exited. */
   readonly goneAtMs: number;
-  /** The leader regards the lease as over, never before this. */
+  /** The earliest time at which the leading operator considers the lease expired. */
   readonly endMs: number;
 }
 
@@ -62,14 +67,14 @@ export function leaseTimes(ttlMs: number): LeaseTimes {
   return { stopAtMs: quitAtMs - STOP_BUDGET_MS, quitAtMs, killAtMs, goneAtMs, endMs: ttlMs };
 }
 
-/** What a lease of this length must have room for. */
+/** The sum of the margins that must fit into a lease of this length. */
 export function ttlNeededMs(ttlMs: number, heartbeatMs = HEARTBEAT_MS): number {
   const kill = QUIT_MARGIN_MS + KILL_MARGIN_MS;
   const silence = HEARTBEATS_MISSED_MAX * heartbeatMs + ANSWER_ROOM_MS;
   return silence + STOP_BUDGET_MS + kill + driftMs(ttlMs);
 }
 
-/** Whether a lease can hold; the finding shows the sum. */
+/** Validates a lease duration. If it is too short, the finding lists the required margins. */
 export function checkLease(path: string, ttlMs: number): Finding[] {
   const neededMs = ttlNeededMs(ttlMs);
   if (ttlMs < neededMs) return [tooShort(path, ttlMs, neededMs)];

@@ -1,17 +1,16 @@
 /**
- * Where the leader among the operators should be: on a node without a primary. A node that dies
- * with both takes the one with it that would have noticed, and the failover waits for the end of
- * its leadership before it begins.
+ * The leading operator should run on a node without a primary. If one node fails with both, the
+ * failover cannot begin until the leadership expires and another operator takes over.
  */
 import { type NodeSeen } from '../observation';
 
-/** How things stand, and since when they have not changed. */
+/** The current topology and the time since which it has been stable. */
 export interface Stillness {
   readonly formation: string;
   readonly sinceMs: number;
 }
 
-/** `formation`: who follows whom, which nodes are there; null while something is being changed. */
+/** `formation` identifies the replication topology and the nodes; it is null during a change. */
 export function stillness(
   before: Stillness | null,
   formation: string | null,
@@ -22,8 +21,9 @@ export function stillness(
 }
 
 /**
- * Host name of the node that the leader on `own` should hand over to; null: it is well placed, or
- * no manager is better. `primaryNodes`: ids of the nodes that carry a primary of any cluster.
+ * The host name of the node to which the leader on `own` should hand over; null if it is already
+ * well placed or no manager is better. `primaryNodes` holds the ids of the nodes that run a primary
+ * of any cluster.
  */
 export function betterPlace(
   own: string,
@@ -31,7 +31,7 @@ export function betterPlace(
   primaryNodes: ReadonlySet<string>,
 ): string | null {
   const [here, twin] = nodes.filter(({ hostname }) => hostname === own);
-  // Which of two nodes of one name it is on cannot be told.
+  // If two nodes share the host name, the operator cannot tell which one it runs on.
   if (here === undefined || twin !== undefined || !primaryNodes.has(here.id)) return null;
   const free = nodes.filter(
     ({ id, isManager, state, availability }) =>

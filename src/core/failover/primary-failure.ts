@@ -1,4 +1,4 @@
-/** When a primary is lost. What is only slow, restarting or unheard is not. */
+/** Detects primary failure. Slowness, a restart or missing reports alone are not a failure. */
 import { judgeCandidates } from './candidates';
 import { canBeRuledOut, ruledOutNow } from './rule-out';
 import { type Report } from '../protocol';
@@ -10,21 +10,22 @@ import { turnOf } from '../restarts/turn';
 import { hasEnded } from '../swarm/tasks';
 import { RECEPTION_MS } from './timing';
 
-/** A primary that runs but cannot be used for so long is given up, if another can take over. */
+/** A primary that reports but is unusable for this long is replaced, if there is a candidate. */
 const UNUSABLE_MAX_MS = 10_000;
-/** Crash recovery replays at least so much in a millisecond; measured: 60 MB/s and more. */
+/** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
-/** A restart in place that takes less than this is not worth a rewind of the old primary. */
+/** If crash recovery takes less than this, a failover is not worth rewinding the old primary. */
 const RESTART_WORTH_MS = 3_000;
 
-/** No lease is running any more, on a clock that is never too early. */
+/** Whether all leases have expired. The operator's deadline never precedes the primary's. */
 export const isLeaseOver = ({ situation, nowMs }: View): boolean =>
   situation.observation.grants.every(({ endsAtMs }) => nowMs >= endsAtMs);
 
 /**
- * Every lease is over or was held by a container of which Swarm says that it has ended; and with it
- * every process in it: the kernel ends a PID namespace with its first process (pid_namespaces(7)). That
- * ends its connections, too: while there is one, Swarm is mistaken, and the end of the lease counts.
+ * Whether there are unexpired leases and Swarm reports that all containers holding them have
+ * exited. No process survives its container, because the kernel kills a PID namespace when its
+ * first process exits (pid_namespaces(7)). That also closes the connections, so an open connection
+ * shows that Swarm is wrong, and the lease must expire instead.
  */
 export function isExited(view: View): boolean {
   const { swarm, situation, nowMs } = view;
@@ -36,8 +37,8 @@ export function isExited(view: View): boolean {
 }
 
 /**
- * The same of every container that has had a lease of this term, also of one that is over: promises of
- * its peers are of no use to it any more.
+ * Like `isExited`, but includes holders of expired leases in this term. An exited container cannot
+ * keep running on its peers' promises.
  */
 export function haveAllExited(view: View): boolean {
   const { grants } = view.situation.observation;
@@ -46,30 +47,31 @@ export function haveAllExited(view: View): boolean {
   return grants.length > 0 && grants.every(isGone) && !isStreamedFrom(view);
 }
 
-/** Who streams from another standby says nothing of the primary. */
+/** Whether any standby streams directly from the primary. Cascading standbys do not count. */
 const isStreamedFrom = ({ servers }: View): boolean =>
   servers.some(
     ({ asStandby, report }) =>
       asStandby?.receiver?.status === 'streaming' && asStandby.receiver.host !== report?.follows,
   );
 
-/** Why a primary is lost. */
+/** Why a primary is considered failed. */
 export interface WhyLost extends Pick<RoleChange, 'cause'> {
-  /** In a clause. */
+  /** A clause for use in messages. */
   readonly reason: string;
 }
 
 const ASKED_FOR: WhyLost = { reason: 'a person has asked for another primary' };
 
-/** Why the recorded primary is to be replaced; null while it is not. */
+/** Why the recorded primary should be replaced; null if it should not. */
 export function whyLost(view: View): WhyLost | null {
   const { state, spec, primary } = view;
   if (primary === null || state.change?.phase === 'electing') return null;
-  // A person keeps it stopped: nobody but a person replaces it.
+  // A primary that the user has fenced is replaced only on request.
   if (state.fenced.includes(primary.name)) return isAskedFor(view) ? ASKED_FOR : null;
   if (isRestoring(state)) return isGivenUp(state) ? { reason: 'a person has given it up' } : null;
   if (isAskedFor(view)) {
-    // One that cannot run is not to come back instead, whatever it has.
+    // Prefer the `unusable` cause, so that a primary that cannot run is not reinstated, even if it
+    // has the most WAL.
     return whyUnusable(view, primary) ?? ASKED_FOR;
   }
   const untaken = whyUntaken(view, primary);
@@ -80,8 +82,9 @@ export function whyLost(view: View): WhyLost | null {
 }
 
 /**
- * The new primary sees the data on shared storage, and cannot copy it: the old one has stopped for it, and still
- * has the data. Also where a person decides about failovers: nobody has asked for this.
+ * Detects a new primary that cannot copy the data on shared storage. The old primary has stopped
+ * and still holds the data. This applies in manual failover mode too, because the user did not ask
+ * for this outage.
  */
 function whyUntaken(view: View, { report }: ServerView): WhyLost | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
@@ -93,21 +96,24 @@ function whyUntaken(view: View, { report }: ServerView): WhyLost | null {
   };
 }
 
-/** While a restore lasts a person decides, above all that its server is dead, and with it the copy. */
+/**
+ * During an in-place restore, only the user can declare the server dead, which also abandons the
+ * restored copy.
+ */
 const isGivenUp = ({ request, change }: ClusterState): boolean =>
   request?.primaryIsDead === true && request.acceptsLoss && change?.kind !== 'failover';
 
-/** `pgswarm promote` while the primary is gone. */
+/** Whether the user has run `pgswarm promote` and the primary is down. */
 function isAskedFor(view: View): boolean {
   const { request, contract, change } = view.state;
-  // A switchover that was asked for stops the primary, and is no reason to think it gone.
+  // A requested switchover also stops the primary, which must not be mistaken for a failure.
   if (request === null || request.to === view.state.primary || change !== null) return false;
   if (view.primary?.asPrimary != null) return false;
   if (request.primaryIsDead || isKeptStopped(view)) return true;
   return isExited(view) || (contract !== null && isLeaseOver(view) && isWithinReach(view));
 }
 
-/** By `pgswarm fence`, and says so. */
+/** Whether the primary has confirmed that it is stopped by `pgswarm fence`. */
 function isKeptStopped({ primary, state }: View): boolean {
   const { obeys, postgres } = primary?.report ?? {};
   const isTold = obeys?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
@@ -117,7 +123,7 @@ function isKeptStopped({ primary, state }: View): boolean {
 function whyGone(view: View, { lastSeenMs, report }: ServerView): string | null {
   const { spec, state, nowMs, swarm } = view;
   const { delayMs } = spec.failover;
-  // A new container of it that reports is no loss, whatever became of the one before.
+  // If a replacement container is reporting, the exit of the previous one is irrelevant.
   const isBack = report !== null && !hasEnded(swarm, report.taskId);
   if (!isBack && isExited(view)) {
     return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container has ended' : null;
@@ -125,19 +131,19 @@ function whyGone(view: View, { lastSeenMs, report }: ServerView): string | null 
   if (report !== null || state.contract === null || !isLeaseOver(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < RECEPTION_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
-  // While enough peers have promised to wait it goes on without a leader, and is not lost.
+  // A primary with enough promises from its peers keeps running without a leading operator.
   return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease is over' : null;
 }
 
-/** It cannot go on by promises of its peers. */
+/** Whether it is certain that the primary cannot be running on its peers' promises. */
 const isRuledOut = (view: View): boolean => haveAllExited(view) || ruledOutNow(view).isCertain;
 
-/** A roll call can make sure of that. */
+/** Whether a roll call could prove that the primary is not running on promises. */
 const isWithinReach = (view: View): boolean => haveAllExited(view) || canBeRuledOut(view);
 
 /**
- * Whose answer is missing where the lease of a silent primary is over, and it may go on by promises;
- * null: that is not what is waited for.
+ * Describes the peers that must still respond when an unreachable primary's lease has expired but
+ * it may be running on promises. Returns null if that is not what blocks the failover.
  */
 export function doubtedBy(view: View): string | null {
   const { state, spec, primary, situation, nowMs } = view;
@@ -149,8 +155,9 @@ export function doubtedBy(view: View): string | null {
 }
 
 /**
- * It reports, and does not accept writes: what loses nothing and takes less. A restart in place
- * loses nothing; a failover loses nothing where every commit is guaranteed to be elsewhere.
+ * For a primary that reports but does not accept writes, chooses between waiting and failing over,
+ * preferring the faster option that loses no data. A restart in place never loses data; a failover
+ * is lossless only with a synchronous guarantee.
  */
 function whyUnusable(view: View, { report, asPrimary }: ServerView): WhyLost | null {
   const { state } = view;
@@ -161,7 +168,8 @@ function whyUnusable(view: View, { report, asPrimary }: ServerView): WhyLost | n
     const reason = whyNotAwaited(view, postgres.recoveryBytes ?? 0);
     return reason === null ? null : { reason };
   }
-  // A full volume does not pass by itself, and nothing is lost by not waiting for it.
+  // A full volume does not recover unaided, and the synchronous guarantee makes an immediate
+  // failover lossless.
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
   const words = problem?.message ?? `PostgreSQL is ${postgres.state}`;
@@ -174,7 +182,7 @@ const hasItsTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
 const isMeantToBeAway = (state: ClusterState, report: Report): boolean =>
   state.change !== null || isBeingRestarted(state, report);
 
-/** It was told to restart, and nothing is known that keeps it from coming back. */
+/** Whether the primary is performing an ordered restart, with no known obstacle to starting. */
 function isBeingRestarted(
   state: ClusterState,
   { postgres, problem, restartedFor }: Report,
@@ -185,14 +193,14 @@ function isBeingRestarted(
   return postgres.state === 'stopped' || restartedFor === state.restart.id;
 }
 
-/** How long it has had its task and not done it, beyond what the user wants to be waited. */
+/** How long the primary has had its task without accepting writes, minus `failover.delay`. */
 function downMs({ situation, nowMs, spec }: View): number {
   const { acceptedAtMs, obeyingSinceMs } = situation.observation;
   const sinceMs = Math.max(acceptedAtMs ?? 0, obeyingSinceMs ?? nowMs);
   return nowMs - sinceMs - spec.failover.delayMs;
 }
 
-/** Why its crash recovery is not waited for. */
+/** Why a failover is preferable to waiting for crash recovery; null if it is not. */
 function whyNotAwaited(view: View, recoveryBytes: number): string | null {
   const expectedMs = recoveryBytes / RECOVERY_BYTES_PER_MS;
   const isWorthIt = view.state.sync.guaranteed !== null && expectedMs > RESTART_WORTH_MS;

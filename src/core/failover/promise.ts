@@ -1,27 +1,28 @@
 /**
- * The promise of a peer: "I will not be promoted for this long". A primary that no leader answers
- * may go on while enough of its peers have promised, because nobody else could take its place.
+ * A promise is a peer's commitment not to be promoted for a given time. A primary that cannot reach
+ * a leading operator may keep accepting writes while it holds enough promises, because it cannot be
+ * replaced during that time.
  *
- * Nothing here is written to disk. A restart forgets what was promised, so whoever was started less
- * than a lease ago behaves as if it had just promised.
+ * Promises are not persisted. An instance manager therefore behaves as if it had given a promise at
+ * startup, lasting one lease.
  */
 import { isSameContract } from './contract';
 import { TTL_MAX_MS } from './lease';
 import { type Contract, type PromiseAnswer, type PromiseRequest, type Task } from '../protocol';
 
-/** The instance that is asked. */
+/** The state of the instance manager that receives the request. */
 export interface PromisingSelf {
   readonly cluster: string;
   readonly server: string;
-  /** Of the newest assignment that it has obeyed; 0 without one. */
+  /** The term of the latest accepted assignment; 0 if there is none. */
   readonly term: number;
-  /** What it is told to be; null before the first assignment. */
+  /** The assigned task; null before the first assignment. */
   readonly task: Task['kind'] | null;
-  /** The roll call that it answers; null without one. */
+  /** The id of the active roll call; null if there is none. */
   readonly rollCall: string | null;
 }
 
-/** Whether to promise. Who promises remembers it before anything else happens. */
+/** Decides whether to promise. The caller must record a promise before doing anything else. */
 export function answerPromise(request: PromiseRequest, self: PromisingSelf): PromiseAnswer {
   const because = reasonToRefuse(request, self);
   return because === null ? { promised: true } : { promised: false, because };
@@ -35,7 +36,7 @@ function reasonToRefuse(request: PromiseRequest, self: PromisingSelf): string | 
   if (!(forMs > 0 && forMs <= TTL_MAX_MS)) {
     return `a promise is for more than 0 and at most ${TTL_MAX_MS} ms, not for ${forMs}`;
   }
-  // What it obeyed before it was restarted it does not know: a roll call, perhaps.
+  // The instance manager may have answered a roll call before it restarted.
   if (self.task === null) return `${self.server} has just started and no leader has spoken to it`;
   if (self.term > term) {
     return `${self.server} has obeyed term ${self.term}; ${from} was primary in term ${term}`;
@@ -43,26 +44,28 @@ function reasonToRefuse(request: PromiseRequest, self: PromisingSelf): string | 
   if (self.task === 'primary' && self.term === term) {
     return `${self.server} is itself told to be primary in term ${term}`;
   }
-  // Whoever counts the votes must be sure that no one changes his mind.
+  // A new promise would invalidate the roll call answer on which the operator relies.
   if (self.rollCall !== null) return `${self.server} answers a roll call: a failover has begun`;
   return null;
 }
 
 /**
- * Whether what peers have promised a primary is worth nothing under its next contract: others may take
- * over then, or those who have promised and were started again, and wait for a shorter time.
+ * Whether a contract change invalidates the promises that the primary holds. The new contract may
+ * allow other servers to be promoted, or let a restarted peer wait for less time than it promised.
  */
 export const endsPromises = (contract: Contract | null, next: Contract | null): boolean =>
   !isSameContract(contract, next);
 
-/** End of all promises given so far, on the clock of `nowMs`: a later one never shortens another. */
+/**
+ * When all promises expire, on the clock of `nowMs`. A new promise never shortens an earlier one.
+ */
 export const promisedUntil = (before: number | null, nowMs: number, forMs: number): number =>
   Math.max(before ?? -Infinity, nowMs + forMs);
 
 /**
- * How long this instance must not be promoted: what is left of its promises, or of the first
- * `ttlMs` since its start, when a promise of its predecessor may still run. null when it is free.
- * All moments on one monotonic clock.
+ * How much longer this server must not be promoted; null if it is unrestricted. This covers its
+ * promises and the first `ttlMs` after startup, when a promise of the previous process may still be
+ * valid. All times are on the same monotonic clock.
  */
 export function promiseLeftMs(
   untilMs: number | null,

@@ -1,35 +1,43 @@
 /**
- * Whether a primary that nobody hears can go on by promises of its peers. It needs those of all but
- * `maySkip` of them: when one more than that is free, and stays so, it has too few. Only the peers by the
- * record count, and they are peers of the primary, too.
+ * Determines whether an unreachable primary could still be running on promises. It needs promises
+ * from all but `maySkip` peers, so it is ruled out once `maySkip + 1` peers have no active promise
+ * and will give none. Only peers in the state record count; they are a subset of those that the
+ * primary knows.
  */
 import { type ServerView, type View } from '../situation';
 import { skippedBy } from './contract';
 
 export interface RuledOut {
   readonly isCertain: boolean;
-  /** Who has to be free as well, for a sentence: `pg3`, `1 of pg3, pg4`; empty when it is certain. */
+  /** The peers still needed, for messages: `pg3` or `1 of pg3, pg4`. Empty if `isCertain`. */
   readonly missing: string;
 }
 
-/** By the peers that have promised nothing at this moment. */
+/** Counts the peers that currently have no active promise. */
 export const ruledOutNow = (view: View): RuledOut =>
   ruledOutBy(view, (server) => isFree(server, view));
 
-/** By the peers that have answered this roll call, and so promise nothing before it is taken back. */
+/** Counts the peers that answered this roll call and so give no promises until it ends. */
 export const ruledOutFor = (rollCall: string, view: View): RuledOut =>
   ruledOutBy(view, (server) => {
     const obeys = server.report?.obeys;
-    // A standby answers only when no promise runs any more; who is to be stopped answers at once.
+    // A standby answers only after its promises expire, but a server that was told to stop answers
+    // immediately.
     return obeys?.rollCall === rollCall && (obeys.task !== 'stop' || isFree(server, view));
   });
 
-/** Whether a roll call could rule it out: so many of the peers are there, or any candidate will do. */
+/**
+ * Whether a roll call could rule the primary out: either enough peers are reporting, or `maySkip`
+ * is 0 and any candidate's answer suffices.
+ */
 export const canBeRuledOut = (view: View): boolean =>
   skippedBy(view.state.contract) === 0 ||
   ruledOutBy(view, ({ report }) => report !== null).isCertain;
 
-/** The lease of the primary is over, and that alone proves nothing. `missing`: whose answer would. */
+/**
+ * The message for a primary whose lease has expired but that may be running on promises. `missing`
+ * names the peers whose answers are needed.
+ */
 export const inDoubt = ({ state, spec }: View, missing: string): string =>
   `${state.primary ?? ''} may go on by promises of its peers: nobody takes over without an answer of ${missing}; if ${state.primary ?? ''} is dead: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;
 
@@ -47,6 +55,6 @@ function ruledOutBy(view: View, counts: (server: ServerView) => boolean): RuledO
   };
 }
 
-/** Also of one that has just started: it may have promised before. */
+/** Whether the server has no active promise, including one that may predate its last restart. */
 const isFree = ({ report, lastSeenMs }: ServerView, { nowMs }: View): boolean =>
   report !== null && (report.promiseLeftMs ?? 0) <= nowMs - (lastSeenMs ?? 0);

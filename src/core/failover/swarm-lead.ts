@@ -1,15 +1,16 @@
 /**
- * Who leads Swarm's Raft. When that node is lost nothing can be recorded until the others have elected, after 10
- * to 20 s; with a primary on it the failover waits for that, too. Docker has no command to move the lead. A
- * manager that is demoted gives it up, and is made a manager again at once.
+ * Moves Swarm's Raft leadership away from nodes that run a primary. If the Raft leader fails, no
+ * record can be written during the 10 to 20 s election, which delays the failover of a primary on
+ * that node. Docker has no command to transfer leadership, so the manager is demoted and
+ * immediately promoted again.
  */
 import { type NodeSeen } from '../observation';
 
 /** `moving <time>` until the node is a manager again, then `moved <time>`. */
 export const LEAD_LABEL = 'pgswarm.swarm-lead';
-/** The old leader needs up to half a minute until it is a full member of Raft again. */
+/** Minimum interval between moves. The old leader needs up to 30 s to rejoin Raft fully. */
 const PAUSE_MS = 10 * 60_000;
-/** With fewer the others would have no majority while it is away. */
+/** With fewer managers, the others would have no quorum while the leader is away. */
 const MANAGERS_MIN = 3;
 
 const MOVING = 'moving';
@@ -19,12 +20,15 @@ export const noteMoving = (now: string): string => `${MOVING} ${now}`;
 export const noteMoved = (now: string): string => `${MOVED} ${now}`;
 
 export interface LeadMove {
-  /** `finish`: whoever began it has been cut short. */
+  /** `finish` completes a move that was interrupted. */
   readonly kind: 'begin' | 'finish';
   readonly node: NodeSeen;
 }
 
-/** The manager that leads Swarm and carries a primary, if the lead could be elsewhere; null: all is well. */
+/**
+ * The Raft leader, if it runs a primary and the leadership can safely move to a manager that does
+ * not; otherwise null.
+ */
 export function badlyPlacedLead(
   nodes: readonly NodeSeen[],
   primaryNodes: ReadonlySet<string>,
@@ -37,7 +41,9 @@ export function badlyPlacedLead(
   return lead !== undefined && primaryNodes.has(lead.id) && isFree ? lead : null;
 }
 
-/** What is to be done now; `mayBegin`: it is wanted, and nothing else is being changed. */
+/**
+ * The next move, if any. `mayBegin` means that moves are enabled and no other change is running.
+ */
 export function leadMove(
   nodes: readonly NodeSeen[],
   primaryNodes: ReadonlySet<string>,

@@ -77,7 +77,7 @@ function whyNotStreaming(
     : `${name} follows ${report.follows}, and goes over to ${primary.name} first`;
 }
 
-/** What the target itself would not do now. */
+/** Temporary states in which the target could not carry out a promotion. */
 function momentaryObstacle(
   { state }: View,
   { name, report, asStandby }: ServerView,

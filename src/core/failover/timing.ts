@@ -1,7 +1,7 @@
 /** How long a failover waits for reports. */
 
-/** A primary that was only waiting for a new leader has found it by then. */
+/** Time allowed for a healthy primary to find a new leading operator. */
 export const RECEPTION_MS = 2_000;
 
-/** How long a server that may still answer the roll call is waited for when another one is fit. */
+/** How long to wait for further roll call answers once there is an eligible candidate. */
 export const STRAGGLERS_MS = 1000;
