@@ -2,12 +2,12 @@
 import { isShort } from '../disk-space';
 import { type ServerView, type View } from '../situation';
 
-/** A server that was not heard of for so long keeps no WAL from being removed where room is short. */
+/** When disk space is low, no WAL is retained for a server that has not reported for this long. */
 const AWAY_AFTER_MS = 60_000;
 
 /**
- * The servers for which no slot is kept on this one: they are away, room is short, and what they would
- * need is archived here. They come back from the archives, or are cloned again.
+ * The absent servers whose slots this server should drop. Slots are dropped only if disk space is
+ * low and archiving works, so those servers can later catch up from the archives or be recloned.
  */
 export function slotsGivenUp(view: View, { name, report }: ServerView): readonly string[] {
   const isArchived = report?.archive?.failure === null && report.archive.pausedLeftMs === null;

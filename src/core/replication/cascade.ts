@@ -1,12 +1,13 @@
 /**
- * Which standby follows another one now. It is decided from reports alone. A standby leaves its upstream as
- * soon as that cannot pass WAL on, and follows the next server above, without any new copy of the data. It
- * goes back only when the upstream has streamed for a while without a break, so a connection that blinks
- * costs one change and not many; and where nothing came from an upstream that seemed well, it is tried
- * again ever later. By its reports a standby says whom it follows: a new leader leaves it there.
+ * Chooses the current upstream of each cascading standby from the reports. When an upstream cannot
+ * relay WAL, the standby switches to the next server up the chain, without a reclone. To avoid
+ * flapping, it switches back only after the upstream has streamed continuously for some time. An
+ * upstream that appeared healthy but sent no WAL is retried with exponential backoff. Standbys
+ * report their upstream, so a new leading operator preserves the topology.
  *
- * A cascaded standby confirms nothing to the primary. So whoever a commit may wait for follows the primary
- * until it is in no synchronous set any more, and so do all where too few would be left.
+ * A cascading standby cannot acknowledge commits to the primary. A standby therefore streams from
+ * the primary until it has left all synchronous sets, and all standbys do so if too few direct ones
+ * would remain.
  */
 import { backoffMs } from '../backoff';
 import { lagBytes, type Lsn } from '../postgres/lsn';
@@ -18,16 +19,16 @@ import { isDelayed } from './delayed';
 import { namesInSyncSets } from './sync';
 import { lineAbove, whomToFollow, type Followed, type Tree } from './tree';
 
-/** An upstream has streamed for so long without a break before it is followed. */
+/** How long a standby must stream without interruption before it is used as an upstream. */
 export const SETTLED_MS = 20_000;
-/** After nothing came from an upstream: this long, doubled each time. */
+/** The initial retry delay for an upstream that sent no WAL. It doubles with each failure. */
 const RETRY_MS = 60_000;
 const RETRY_MAX_MS = 3_600_000;
-/** Further behind than this, an upstream is left; it is followed again when it is closer than a segment. */
+/** An upstream is abandoned above this lag, and used again once it lags by at most one segment. */
 const FAR_BYTES = 1024 ** 3;
 const CLOSE_BYTES = 16 * 1024 ** 2;
 
-/** Whom a standby follows now. */
+/** The upstream that a standby should use now. */
 export function followedBy(view: View, server: ServerView): Followed {
   const wanted = followedNext(view, server);
   const primary = view.state.primary ?? '';
@@ -37,7 +38,7 @@ export function followedBy(view: View, server: ServerView): Followed {
   return { server: primary, because: 'a commit may still wait for it' };
 }
 
-/** The same, as soon as no commit waits for it. */
+/** The upstream that a standby should use once it is in no synchronous set. */
 export function followedNext(view: View, server: ServerView): Followed {
   const tree = treeOf(view);
   if (lineAbove(server.name, tree).length === 0) return { server: tree.primary, because: null };
@@ -48,15 +49,15 @@ export function followedNext(view: View, server: ServerView): Followed {
   return because === null ? next : { server: tree.primary, because };
 }
 
-/** By its own word: the standby that it follows; null: the primary, or nobody. */
+/** The upstream standby that this server last reported; null for the primary or no upstream. */
 export function relayOf({ name, lastReport }: ServerView, view: View): string | null {
   const follows = lastReport?.follows;
   return follows !== undefined && lineAbove(name, treeOf(view)).includes(follows) ? follows : null;
 }
 
 /**
- * It gets the primary's WAL as it is written, from the primary itself or through standbys that do; or it sees
- * the primary's data on shared storage.
+ * Whether the server streams the primary's WAL, directly or through a cascade, or can read the
+ * primary's data on shared storage.
  */
 export function isFed(server: ServerView, view: View): boolean {
   if (isShared(view)) return whyNotReady(server, view) === null;
@@ -81,14 +82,14 @@ export const cascaded = (view: View): readonly ServerView[] =>
       followedBy(view, server).server !== view.state.primary,
   );
 
-/** Whom a standby with a declared upstream follows, for people. */
+/** The actual upstream of a standby with a declared upstream, for display. */
 export interface Following {
   readonly server: string;
-  /** Why it is not the declared upstream, in a clause; absent: it is. */
+  /** A clause that explains why this is not the declared upstream; absent if it is. */
   readonly because?: string;
 }
 
-/** By its own word; null for everybody else. */
+/** Based on the standby's own report. Null unless it is running and has a declared upstream. */
 export function followingOf(view: View, server: ServerView): Following | null {
   const { spec, report, asStandby } = server;
   const { primary } = view.state;
@@ -106,12 +107,12 @@ const treeOf = ({ spec, state }: View): Tree => ({
   servers: spec.servers,
 });
 
-// ── who follows the primary itself ───────────────────────────────────────────────────────────
+// ── standbys that must stream from the primary ───────────────────────────────────────────────
 
-/** Why nobody may be between the primary and this server; null when somebody may. */
+/** Why this server must stream directly from the primary; null if it may cascade. */
 function whyDirect(view: View, server: ServerView): string | null {
   const { name, spec, lastReport, asStandby } = server;
-  // Until it is consistent it may need WAL that only the primary has for certain.
+  // Until the standby is consistent, it may need WAL that only the primary is certain to have.
   if (asStandby === null) return 'it does not run as a standby yet';
   if ((lastReport?.protocol ?? 1) < PROTOCOL_OF_CASCADING) {
     return 'its instance manager is of an earlier version, which follows only the primary';
@@ -122,7 +123,10 @@ function whyDirect(view: View, server: ServerView): string | null {
   return name === view.spec.primary ? 'it is the declared primary' : null;
 }
 
-/** Who follows the primary itself can confirm commits, and take over in order. */
+/**
+ * Enough standbys must stream directly from the primary, because only those can acknowledge commits
+ * or be a switchover target.
+ */
 function whyTooFew(view: View, server: ServerView): string | null {
   const isKept = relayOf(server, view) !== null;
   const needed = Math.max(1, view.spec.replication.synchronous?.number ?? 0);
@@ -141,20 +145,23 @@ function whyTooFew(view: View, server: ServerView): string | null {
   return `${wanted} that can take over must follow the primary itself, and ${who} does`;
 }
 
-// ── who can pass WAL on ──────────────────────────────────────────────────────────────────────
+// ── upstream eligibility ─────────────────────────────────────────────────────────────────────
 
 function flawOf(view: View, upstream: string, server: ServerView): string | null {
   const isKept = relayOf(server, view) === upstream;
   return flawOfUpstream(view, upstream, isKept) ?? flawOfFeed(view, upstream, server);
 }
 
-/** `isKept`: somebody follows it already, and a moment without a stream is no reason to leave. */
+/**
+ * Why the server cannot be an upstream, or null. `isKept` means that it is already in use, in which
+ * case brief interruptions are tolerated.
+ */
 function flawOfUpstream(view: View, name: string, isKept: boolean): string | null {
   const server = view.servers.find((each) => each.name === name);
   if (server === undefined) return `${name} is not in the spec`;
   if (isDelayed(server.spec)) return `${name} is delayed on purpose`;
   if (view.state.fenced.includes(name)) return `${name} is kept stopped by \`pgswarm fence\``;
-  // A new leader has not heard everybody yet.
+  // A new leading operator may not have received every server's report yet.
   if (server.report === null) {
     return isKept && !isIntroduced(view) ? null : `${name} does not answer`;
   }
@@ -194,13 +201,13 @@ function flawOfStream(view: View, { name }: ServerView, isKept: boolean): string
 
 function flawOfKept(view: View, name: string, brokenForMs: number): string | null {
   if (isMissed(name, view)) return `commits wait for ${name}, which does not stream`;
-  // While there is no primary nobody above has more.
+  // Count only the time with a primary. Without one, switching upstream would gain nothing.
   const { obeyingSinceMs } = view.situation.observation;
   const thereForMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
   return Math.min(brokenForMs, thereForMs) >= BROKEN_MS ? `${name} does not stream itself` : null;
 }
 
-/** Fewer standbys stream than a commit waits for, and it is one of those that do not. */
+/** Whether commits lack a synchronous quorum and this standby is one of the missing members. */
 function isMissed(name: string, { state, primary }: View): boolean {
   const { wanted } = state.sync;
   const rows = primary?.asPrimary?.standbys ?? null;
@@ -211,7 +218,10 @@ function isMissed(name: string, { state, primary }: View): boolean {
   return streaming.length < wanted.number && !streaming.includes(name);
 }
 
-/** Whether this server gets anything from there: the upstream itself may be as well as it looks. */
+/**
+ * Checks whether this server receives WAL from the upstream, which can fail even if the upstream is
+ * healthy.
+ */
 function flawOfFeed(view: View, upstream: string, server: ServerView): string | null {
   const feed = view.situation.observation.feeds?.[server.name];
   if (feed === undefined) return null;
@@ -228,7 +238,7 @@ const isLeftAlone = ({ failure }: Feed, upstream: string, nowMs: number): boolea
 
 // ── positions ────────────────────────────────────────────────────────────────────────────────
 
-/** How far the cascaded standbys are, by their own word: the primary does not see them. */
+/** The LSNs that cascading standbys report themselves, since the primary cannot see them. */
 export const cascadedPositions = (view: View): Readonly<Record<string, Lsn>> =>
   Object.fromEntries(
     cascaded(view).flatMap(({ name, report, asStandby }) =>

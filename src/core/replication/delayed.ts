@@ -1,7 +1,7 @@
 /**
- * Standbys that are delayed on purpose: fed from the archives alone, or replaying every commit a while
- * after it was made. They are there for another day than that of a failover: never promoted by
- * themselves, never waited for by a commit, never asked by a primary for a promise.
+ * Delayed standbys either replay only archived WAL or apply each commit after a configured delay.
+ * They are not meant for failover, so they are never promoted automatically, used as synchronous
+ * standbys, or asked for promises.
  */
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type View } from '../situation';
@@ -11,7 +11,7 @@ import { namesInSyncSets } from './sync';
 
 export const isDelayed = ({ late }: ServerSpec): boolean => late !== undefined;
 
-/** Why it is late, in a clause; null when it is not. */
+/** A clause that explains why the standby is delayed; null if it is not. */
 export function whyDelayed({ late }: ServerSpec): string | null {
   if (late === undefined) return null;
   const { replication, applyDelayMs } = late;
@@ -25,7 +25,7 @@ export function whyDelayed({ late }: ServerSpec): string | null {
   ].join(', and ');
 }
 
-/** What makes a late server one that can take over, for a sentence. */
+/** A hint on how to make a delayed standby eligible for promotion. */
 export function wayToTakeOver({ name, late }: ServerSpec): string {
   const fields = [
     ...(late?.replication === 'archive' ? ['`replication: archive`'] : []),
@@ -36,18 +36,19 @@ export function wayToTakeOver({ name, late }: ServerSpec): string {
 }
 
 /**
- * Whether the server does not stream at all. One that a commit may still wait for goes on until it
- * has been taken out of the set.
+ * Whether the server replays archived WAL instead of streaming. It keeps streaming until it has
+ * left the synchronous sets.
  */
 export const isShipped = ({ name, late }: ServerSpec, state: ClusterState): boolean =>
   late?.replication === 'archive' && !namesInSyncSets(state).includes(name);
 
-/** What was archived is there a minute later at most, besides the delay that is wanted. */
+/** The time allowed for replaying archived WAL, in addition to the configured delay. */
 const SHIPPING_MAX_MS = 60_000;
 
 /**
- * It runs, and has replayed all that was archived so long ago that it should have. By one leader's
- * clock: since when it has not got to where the primary's archive ended then.
+ * Whether a delayed standby is running and replays archived WAL within the allowed time. This is
+ * measured by the age of its replay goal (`memory/archive-goals.ts`) on the leading operator's
+ * clock.
  */
 export function isKeepingUp({ name, spec, asStandby }: ServerView, view: View): boolean {
   if (spec.late === undefined || asStandby === null) return false;
@@ -55,7 +56,7 @@ export function isKeepingUp({ name, spec, asStandby }: ServerView, view: View): 
   return view.nowMs - sinceMs <= spec.late.applyDelayMs + SHIPPING_MAX_MS;
 }
 
-/** `from the archive, delayed by 1h on purpose`, for a status. */
+/** Status text, such as `from the archive, delayed by 1h on purpose`. */
 export function describeFeed({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;

@@ -1,7 +1,7 @@
 /**
- * Subscriptions of a cluster that has lost commits. Their publisher was told that it had those changes, and never
- * sends them again (manual: "Logical Replication"). Only a new copy of the tables brings them back, and with that
- * the subscription has another oid.
+ * Tracks the subscriptions affected when a cluster loses commits. A publisher never resends changes
+ * that the subscriber has confirmed (see "Logical Replication" in the manual). They can be
+ * recovered only by copying the tables again, which gives the subscription a new OID.
  */
 import { type LogicalReport } from '../protocol';
 import { type Loss } from '../state';
@@ -10,15 +10,16 @@ import { type ServerView, type View } from '../situation';
 export type Subscription = LogicalReport['subscriptions'][number];
 
 /**
- * By oid, subscriptions of which the publisher was told more than what is left of this term; `servers`: who may
- * have told it.
+ * The OIDs of the subscriptions that may have confirmed changes lost from this term. `servers` are
+ * those that may have sent the confirmations.
  */
 export function confirmedTooMuch(
   { spec, state }: View,
   term: number,
   servers: readonly (ServerView | null)[],
 ): readonly number[] {
-  // Where commits wait for a standby nothing is confirmed that a failover could lose; a restore goes back all the same.
+  // With synchronous replication, a failover cannot lose confirmed changes, but a restore still
+  // can.
   const isUnguarded =
     spec.replication.synchronous === null ||
     (state.change ?? state.lastChange)?.isUnguarded === true ||
@@ -30,7 +31,7 @@ export function confirmedTooMuch(
   return [...new Set(oids)].toSorted((a, b) => a - b);
 }
 
-/** The last loss with which changes of this subscription may be gone; null: it has everything. */
+/** The most recent data loss that may have affected this subscription; null if there is none. */
 export const lossOf = (losses: readonly Loss[], { oid }: Subscription): Loss | null =>
   (oid === undefined
     ? undefined

@@ -1,4 +1,4 @@
-/** A standby whose data is replaced by a new copy of the primary's, since a person wants that. */
+/** Handles user requests to replace a standby's data with a new copy from the primary. */
 import { PROTOCOL_OF_RECLONE } from '../protocol';
 import { isFollowing } from '../servers/following';
 import { type ServerView, type View } from '../situation';
@@ -6,11 +6,11 @@ import { type ServerView, type View } from '../situation';
 export interface RecloneAsked {
   readonly name: string;
   readonly id: string;
-  /** null: the spec does not list it any more. */
+  /** Null if the server is no longer in the spec. */
   readonly server: ServerView | null;
 }
 
-/** The first that was asked for: one after the other, so that the others are there meanwhile. */
+/** The oldest request. Reclones run one at a time, so that the other standbys stay available. */
 export function recloneAsked({ state, servers }: View): RecloneAsked | null {
   const [first] = Object.entries(state.reclones ?? {});
   if (first === undefined) return null;
@@ -18,13 +18,13 @@ export function recloneAsked({ state, servers }: View): RecloneAsked | null {
   return { name, id, server: servers.find((each) => each.name === name) ?? null };
 }
 
-/** The request for which this standby is to replace its data now. */
+/** The id of the reclone request that this standby should carry out now, or null. */
 export function recloneOrder(view: View, { name }: ServerView): string | null {
   const asked = recloneAsked(view);
   return asked?.name === name && whyNotYet(asked, view) === null ? asked.id : null;
 }
 
-/** Why a standby keeps its data for now, although it is to be cloned again; null: nothing is in the way. */
+/** Why a requested reclone must wait; null if it can proceed. */
 export function whyNotYet({ name, server }: RecloneAsked, { state }: View): string | null {
   if (state.paused !== null) return 'the cluster is paused';
   if (state.fenced.includes(name)) return 'it is kept stopped';
@@ -33,13 +33,13 @@ export function whyNotYet({ name, server }: RecloneAsked, { state }: View): stri
   return server?.report == null ? 'it does not answer' : null;
 }
 
-/** Why this server's program cannot replace its data; null: it can, or has not said anything. */
+/** Why this server's instance manager cannot reclone; null if it can or is not reporting. */
 export function whyUnable({ name, report }: ServerView, { spec }: View): string | null {
   if (report === null || (report.protocol ?? 1) >= PROTOCOL_OF_RECLONE) return null;
   return `${name} runs an earlier version of pgswarm, which cannot replace its data; first: pgswarm upgrade ${spec.cluster}`;
 }
 
-/** What has become of the request, once nothing is to be done for it any more; null before. */
+/** The outcome of a completed or obsolete request; null while it is pending. */
 export function whyRecloneOver({ name, id, server }: RecloneAsked, view: View): string | null {
   if (server === null) return `${name} is not in the spec any more`;
   if (name === view.state.primary) return `${name} has become primary: its data is not replaced`;

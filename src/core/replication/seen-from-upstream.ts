@@ -1,32 +1,35 @@
-/** How the server that a standby streams from sees it, in the words of `pg_stat_replication`. */
+/** A standby's replication status, as shown by `pg_stat_replication` on its upstream. */
 import { lagBytes, type Lsn } from '../postgres/lsn';
 import { type StreamingStandby } from '../protocol';
 import { type ServerView, type View } from '../situation';
 
 export interface ReplicationStatus {
-  /** The server that it streams from. */
+  /** The upstream server. */
   readonly from: string;
   readonly state: StreamingStandby['state'];
-  /** Whether commits wait for it; absent: an earlier version. */
+  /** The standby's `sync_state`; absent in earlier versions. */
   readonly synchronous?: SyncState;
   readonly positions: Readonly<Partial<Record<PositionName, PositionStatus>>>;
 }
 
 export type SyncState = 'async' | 'potential' | 'sync' | 'quorum';
 
-/** In the order in which WAL gets there. */
+/** In the order in which WAL passes through these stages. */
 export const POSITION_NAMES = ['sent', 'written', 'flushed', 'replayed'] as const;
 export type PositionName = (typeof POSITION_NAMES)[number];
 
 export interface PositionStatus {
   readonly lsn: Lsn;
-  /** WAL of the primary beyond it. */
+  /** The distance from this LSN to the end of the primary's WAL. */
   readonly behindBytes: number;
-  /** How long recent WAL took to get there; null: it was not measured lately, as when nothing is written. */
+  /**
+   * How long recent WAL took to reach this stage; null if not measured recently, as on an idle
+   * cluster.
+   */
   readonly delayMs: number | null;
 }
 
-/** null: nobody streams to it, or the one that does has said nothing lately. */
+/** Returns null if the standby is not connected or its upstream has no recent report. */
 export function seenFromUpstream(
   { servers, primary }: View,
   { name }: Pick<ServerView, 'name'>,

@@ -1,14 +1,17 @@
 /**
- * Logical subscribers when the primary changes. PostgreSQL copies the primary's failover slots to the standbys, and
- * a subscriber who is ahead of the new primary would miss what is written there next. So nobody may be:
+ * Keeps logical subscribers consistent across a change of primary. PostgreSQL synchronizes failover
+ * slots to the standbys, but a subscriber that is ahead of the new primary would miss subsequent
+ * changes. The following rules prevent that:
  *
- * - A change is sent to subscribers only when the standbys have it that stream (`synchronized_standby_slots`).
- *   One that is gone is taken off the list, since they would wait for it for ever.
- * - Where commits wait for `number` standbys, so do subscribers. A failover takes the furthest of so many that one
- *   of those is among them: nobody is ahead of it.
- * - Without synchronous replication a failover may take a standby that lacks a little (`failover.maxLag`). With
- *   subscribers it takes one for which they have waited until the end, or a person accepts the loss.
- * - A switchover's target has everything, whatever subscribers have got.
+ * - A change is sent to subscribers only after the streaming standbys have received it
+ *   (`synchronized_standby_slots`). An absent standby is removed from the list, because subscribers
+ *   would otherwise wait indefinitely.
+ * - If commits wait for `number` standbys, so do subscribers. The failover quorum includes at least
+ *   one of those, and its most advanced standby is promoted, so no subscriber can be ahead.
+ * - An asynchronous failover may promote a slightly lagging standby (`failover.maxLag`). If there
+ *   are subscribers, it must be one that they were still waiting for, unless the user accepts the
+ *   loss.
+ * - A switchover target has all WAL, so no subscriber can be ahead of it.
  */
 import { slotName } from '../names';
 import { leftBehind, listNames, NAMES_MAX } from '../postgres/contents';
@@ -37,7 +40,10 @@ const areCopied = ({ spec: { postgres } }: View): boolean =>
 const isToldOfSlots = ({ report }: ServerView): boolean =>
   (report?.protocol ?? 1) >= PROTOCOL_OF_SLOTS;
 
-/** What `server` is told of subscribers while it is primary, or may be in a moment; `slots`: those it has. */
+/**
+ * The standby slots that subscribers must wait for while `server` is primary, or once it is
+ * promoted. `slots` lists the physical slots on `server`.
+ */
 export function subscribersAwait(
   view: View,
   server: ServerView,
@@ -55,9 +61,10 @@ function standbysAwaited(view: View, primary: ServerView): readonly ServerView[]
   const isPrimary = primary.name === state.primary;
   const wanted = isPrimary ? state.sync.wanted : syncOfNewPrimary(view, primary.name).wanted;
   const rows = isPrimary ? primary.asPrimary?.standbys : undefined;
-  // The standbys of a new primary need a moment until they stream from it.
+  // Standbys need time to connect to a new primary.
   const isSettling = rows === undefined || isReconnecting(view);
-  // Who follows another standby takes over only with everything, or with a loss that a person accepts.
+  // Do not wait for cascading standbys. They are promoted only if they have all WAL or the user
+  // accepts the loss.
   const distant = cascaded(view);
   const others = view.servers.filter(
     (each) =>
@@ -73,26 +80,28 @@ function standbysAwaited(view: View, primary: ServerView): readonly ServerView[]
   );
   const members = near.filter(({ name }) => wanted?.names.includes(name));
   if (wanted === null || members.length >= wanted.number) return near;
-  // Commits wait for one of them, too.
+  // Too few synchronous standbys are streaming. Commits wait for the missing ones, so subscribers
+  // must too.
   return others.filter((each) => near.includes(each) || wanted.names.includes(each.name));
 }
 
-/** Whether subscribers may have changes that `server` lacks, as far as the primary has last said. */
+/** Whether subscribers may have changes that `server` lacks, based on the primary's last report. */
 export function mayBeBehindSubscribers(view: View, server: string): boolean {
   const awaited = view.primary?.lastReport?.subscribersAwait;
-  // For whom they wait is the user's to say then.
+  // A user who sets this parameter controls which standbys the subscribers wait for.
   const isUsers = userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
   return awaited !== undefined && !isUsers && !awaited.includes(slotName(server));
 }
 
 /**
- * A former primary has slots of its own, of which the present one has copies. Where that one's is no copy, a person
- * has made it anew, and the old one may have what its subscriber never got: it stays.
+ * Whether `own` is a former primary's original slot, of which the current primary has a
+ * synchronized copy. If the current primary's slot is not a copy, a user recreated it. The old slot
+ * is then kept, because it may hold changes that its subscriber never received.
  */
 const isFormer = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   own.name === present.name && !own.synced && present.synced;
 
-/** As long as nobody has read further on the present primary, a former slot is as good as a copy. */
+/** A former primary's slot is equivalent to a copy until the current primary's slot advances. */
 const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   isFormer(own, present) &&
   own.confirmedLsn !== null &&
@@ -100,8 +109,8 @@ const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean
   compareLsn(own.confirmedLsn, present.confirmedLsn) < 0;
 
 /**
- * What a standby has from its time as primary, and is to drop. PostgreSQL copies no slot at all as long as one of
- * them is there, so that it goes, too, when another one is missing.
+ * The logical slots that a standby should drop from its time as primary. PostgreSQL synchronizes no
+ * slots while such a slot exists, so even an up-to-date one is dropped if another slot is missing.
  */
 export function outdatedSlots(
   view: View,
@@ -118,23 +127,27 @@ export function outdatedSlots(
   return names.length === 0 ? {} : { outdatedSlots: names };
 }
 
-/** The primary's slot of this name is to be copied, and is no copy of one that a standby had before. */
+/** Whether this failover slot was created on the current primary rather than synchronized to it. */
 export const isMadeAnew = ({ primary }: View, slot: string): boolean =>
   slotsOf(primary).some((each) => each.name === slot && isKept(each) && !each.synced);
 
-/** Whether a subscriber could go on from `server`. */
+/** Whether the slot's subscriber could resume from `server`. */
 const hasCopy = (server: ServerView, slot: LogicalSlotReport): boolean =>
   slotsOf(server).some(
     (own) =>
       own.name === slot.name && own.usable && (own.synced || slot.synced) && !isOutdated(own, slot),
   );
 
-/** PostgreSQL looks for slots every 30 s at the latest; a copy that is not there then may never be. */
+/**
+ * PostgreSQL synchronizes slots at least every 30 s, so a copy that is still missing after this
+ * timeout may never appear.
+ */
 export const SLOTS_TIMEOUT_MS = 45_000;
 
 /**
- * Slots in use of which the target of a switchover has no complete copy yet. The primary accepts writes meanwhile,
- * and does its CHECKPOINT afterwards. Nobody waits for it who has to leave.
+ * The active failover slots that are not yet synchronized to the switchover target. The primary
+ * keeps accepting writes while it waits for them, and runs its CHECKPOINT afterwards. It does not
+ * wait if its container is being stopped.
  */
 export function copiesAwaited(view: View): readonly string[] {
   const { change } = view.state;
@@ -151,7 +164,7 @@ export function copiesAwaited(view: View): readonly string[] {
 const lostWith = (view: View, target: ServerView): readonly LogicalSlotReport[] =>
   slotsOf(view.primary).filter((slot) => slot.usable && !hasCopy(target, slot));
 
-/** How many subscribers could not go on from `server`. */
+/** The number of failover slots that would be lost by promoting `server`. */
 export const subscribersLostWith = (view: View, server: ServerView): number =>
   lostWith(view, server).filter(({ failover }) => failover).length;
 
@@ -175,14 +188,14 @@ export function unsafeSlotsOf(view: View): { readonly unsafeSlots?: readonly Uns
   return unsafeSlots.length === 0 ? {} : { unsafeSlots };
 }
 
-/** For the end of a sentence about the new primary. */
+/** A message suffix that lists the logical slots missing on the new primary; empty if none. */
 export function withoutSlots(view: View, successor: string | null): string {
   const target = view.servers.find(({ name }) => name === successor);
   const names = target === undefined ? [] : lostWith(view, target).map(({ name }) => name);
   return names.length === 0 ? '' : `; it has no copy of the logical slots ${names.join(', ')}`;
 }
 
-/** Sentences about what `target` will not have as primary; none: it will have everything. */
+/** Messages that describe what `successor` will lack as primary; empty if it lacks nothing. */
 export function leftBehindBy(view: View, successor: string): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);

@@ -7,12 +7,15 @@ import { type ServerView, type View } from '../situation';
 import { type SyncState } from '../state';
 import { firstSet, syncOfTerm, type SyncCandidate } from './sync';
 
-/** A standby joins when it is behind by less than this: what is left takes well under a second. */
+/** A standby joins the set when its lag is below this, so it catches up in well under a second. */
 export const JOIN_LAG_BYTES_MAX = 16 * 1024 * 1024;
 /** After a change of primary the standbys are given this long to connect to the new one. */
 export const RECONNECT_MS = 3_000;
 
-/** What the term of `primary` begins with; the old primary of a switchover comes right back. */
+/**
+ * The initial synchronous state for a new primary's term. The old primary of a switchover counts as
+ * running, because it rejoins immediately.
+ */
 export function syncOfNewPrimary(view: View, primary: string): SyncState {
   const { change } = view.state;
   const returning = change?.kind === 'switchover' ? change.from : null;
@@ -24,9 +27,9 @@ export function syncOfNewPrimary(view: View, primary: string): SyncState {
 }
 
 /**
- * The standbys that a commit may wait for. One that has replayed WAL of its own says that it has commits
- * which it lacks, and is about to be cloned again. Where there is no other and commits must wait, they wait
- * for that one: PostgreSQL takes no set without a name.
+ * The standbys that may be synchronous. A standby that replayed stray WAL is excluded, because it
+ * would acknowledge commits that it lacks and is about to be recloned. It is listed anyway if
+ * durability is required and no other standby exists, because PostgreSQL rejects an empty set.
  */
 export function countable({ servers, spec }: View, primary: string | null): readonly ServerView[] {
   const standbys = servers.filter((each) => each.name !== primary && !isDelayed(each.spec));
@@ -58,7 +61,10 @@ export function candidateOf(
 const isInWanted = (name: string, { state }: View): boolean =>
   state.sync.wanted?.names.includes(name) ?? false;
 
-/** By the wall clock, which may jump: this bounds how long commits wait, and proves nothing. */
+/**
+ * Uses the wall clock, which may jump. That is acceptable because this only limits how long commits
+ * wait, and no safety guarantee depends on it.
+ */
 export function isReconnecting({ state, situation }: View): boolean {
   if (state.lastChange === null) return false;
   const sinceMs = Date.parse(situation.now) - Date.parse(state.lastChange.at);

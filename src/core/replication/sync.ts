@@ -1,24 +1,27 @@
 /**
- * Synchronous replication: what a commit waits for, and what is true of every commit that was ever
- * acknowledged. A failover relies on the second, so whatever PostgreSQL may acknowledge must imply
- * it, at every moment and whatever dies then.
+ * Synchronous replication. `wanted` is the set that commits wait for, and `guaranteed` is the set
+ * known to hold every acknowledged commit. Failover relies on `guaranteed`, so every commit that
+ * PostgreSQL can acknowledge must satisfy it, at all times and regardless of failures.
  *
- * From `a` of A to `b` of B it takes three writes of the record, each after what it needs was seen:
+ * Changing from `a` of A to `b` of B takes three writes of the state record, each made after its
+ * precondition has been observed:
  *
- *   1. wanted := b of B, guaranteed := min(a, b) of A ∪ B; only then is PostgreSQL told
- *   2. b of B is in force in all of PostgreSQL: barrier := the end of the primary's WAL
- *   3. b of B have flushed the barrier: guaranteed := b of B
+ *   1. wanted := b of B, guaranteed := min(a, b) of A ∪ B. Only then is PostgreSQL reconfigured.
+ *   2. Once all PostgreSQL processes use b of B: barrier := the end of the primary's WAL.
+ *   3. Once b of B have flushed the barrier: guaranteed := b of B.
  *
- * What was acknowledged before 2 ends before the barrier, so 3 puts it on b of B; what comes after
- * waits for b of B anyway. To asynchronous it takes one write, from it all three, with no guarantee
- * before the last. One change at a time: a set is changed only when PostgreSQL has it, since otherwise
- * nobody could tell a PostgreSQL that has come back to a set from one that is about to leave it.
+ * Commits acknowledged before step 2 precede the barrier, so by step 3 they are on b of B. Later
+ * commits wait for b of B anyway. Disabling synchronous replication takes one write. Enabling it
+ * takes all three, with no guarantee until the last. A set is changed only after PostgreSQL reports
+ * it. Otherwise a server that has returned to a set could not be distinguished from one that is
+ * about to leave it.
  *
- * The union is exact, not careful. PostgreSQL's processes reload one by one, and a walsender with
- * the new number counts every standby whose own walsender takes it for synchronous, by the old set
- * or the new one (syncrep.c, `SyncRepGetCandidateStandbys`). Thus min(a, b) of A ∪ B, whichever,
- * may for a moment be all that have a commit, even when one set implies the other: from `pg2 and pg3`
- * to `pg2`, PostgreSQL 15 has acknowledged a commit that only pg3 had.
+ * The union in step 1 is necessary, not merely conservative. PostgreSQL processes reload
+ * independently, and a walsender with the new number counts every standby that its own walsender
+ * considers synchronous, under either set (syncrep.c, `SyncRepGetCandidateStandbys`). A commit may
+ * thus briefly exist on only min(a, b) arbitrary members of A ∪ B, even if one set implies the
+ * other. During a change from `pg2 and pg3` to `pg2`, PostgreSQL 15 was observed to acknowledge a
+ * commit that only pg3 had.
  */
 import { compareLsn } from '../postgres/lsn';
 import { type Observation } from '../observation';
@@ -28,7 +31,10 @@ import { type ClusterState, type SyncState } from '../state';
 
 export const ASYNCHRONOUS: SyncState = { wanted: null, guaranteed: null, barrier: null };
 
-/** `synchronous_standby_names`. Quoted, since a server may be called `any` or have a `-`. */
+/**
+ * Renders `synchronous_standby_names`. Names are quoted because a server may be called `any` or
+ * contain a hyphen.
+ */
 export function renderSyncNames(set: SyncSet | null): string {
   if (set === null) return '';
   return `ANY ${set.number} (${set.names.map((name) => `"${name}"`).join(', ')})`;
@@ -37,18 +43,20 @@ export function renderSyncNames(set: SyncSet | null): string {
 export const isSameSet = (a: SyncSet | null, b: SyncSet | null): boolean =>
   renderSyncNames(a) === renderSyncNames(b);
 
-/** For people: `pg2 and pg3` when all must have a commit, else `1 of pg2, pg3`. */
+/** Describes a set for messages: `pg2 and pg3` if all are required, otherwise `1 of pg2, pg3`. */
 export function describeSet(set: SyncSet | null): string {
   if (set === null) return 'no standby';
   const { number, names } = set;
   return number >= names.length ? names.join(' and ') : `${number} of ${names.join(', ')}`;
 }
 
-/** The present and the past of a server count: its service stays until it is in neither set. */
+/**
+ * Checks both the wanted and the guaranteed set. A server's service is kept until it is in neither.
+ */
 export const isInSyncSet = (state: ClusterState, server: string): boolean =>
   namesInSyncSets(state).includes(server);
 
-/** Whoever a commit may wait for, or be relied upon to have it. */
+/** The servers that commits may wait for or that a failover may rely on. */
 export const namesInSyncSets = ({ sync }: ClusterState): readonly string[] =>
   [sync.wanted, sync.guaranteed].flatMap((set) => set?.names ?? []);
 
@@ -56,13 +64,13 @@ export const namesInSyncSets = ({ sync }: ClusterState): readonly string[] =>
 
 export interface FailoverQuorum {
   readonly isEnough: boolean;
-  /** Who must be heard of, and why; empty when it is enough. */
+  /** Explains which standbys must still answer, and why; empty if the quorum is met. */
   readonly missing: string;
 }
 
 /**
- * Whether the furthest of those who have answered has every acknowledged commit: any `number` of
- * the names may be all that have one, so no more than `number − 1` may be missing.
+ * Whether the most advanced standby that answered is certain to have every acknowledged commit. A
+ * commit may exist on only `number` members of the set, so at most `number − 1` may be missing.
  */
 export function failoverQuorum(
   guaranteed: SyncSet | null,
@@ -87,7 +95,10 @@ export function failoverQuorum(
   };
 }
 
-/** As many as a commit waits for follow the primary of this term, by their word or by its own. */
+/**
+ * Whether enough synchronous standbys stream from this term's primary for it to acknowledge
+ * commits, according to either their reports or the primary's.
+ */
 export function areCommitsAnswered(
   { sync: { wanted }, term, primary }: ClusterState,
   reports: Observation['reports'],
@@ -95,7 +106,7 @@ export function areCommitsAnswered(
   if (wanted === null) return true;
   const inTerm = (server: string | null): Report['postgres'] | null => {
     const { obeys, postgres, follows } = reports[server ?? '']?.report ?? {};
-    // Who follows another standby confirms nothing to the primary.
+    // A cascading standby does not acknowledge commits to the primary.
     return obeys?.term === term && follows === undefined ? (postgres ?? null) : null;
   };
   const seen = inTerm(primary);
@@ -108,23 +119,24 @@ export function areCommitsAnswered(
   return following.length >= wanted.number;
 }
 
-// ── which set ────────────────────────────────────────────────────────────────────────────────
+// ── choosing the set ─────────────────────────────────────────────────────────────────────────
 
 /** A declared server that is not the primary. */
 export interface SyncCandidate {
   readonly name: string;
   readonly priority: number;
   readonly isStreaming: boolean;
-  /** Little enough behind to join: commits do not wait long for it. */
+  /** The lag is low enough for the standby to join without stalling commits. */
   readonly isClose: boolean;
-  /** It reports that it runs as a standby, so it would answer a roll call. */
+  /** The server reports running as a standby, so it would answer a roll call. */
   readonly isRunning: boolean;
 }
 
 /**
- * The set that the spec calls for. Who streams and is close joins. Who does not stream leaves at
- * once when commits wait for it, and else as soon as it would not answer a roll call either: until
- * then it costs nothing, and a connection that blinks is worth no change.
+ * The synchronous set that the spec requires. A standby joins once it streams with little lag. A
+ * member that stops streaming is removed immediately if commits are blocked, and otherwise only
+ * when it could no longer answer a roll call. Keeping it until then is harmless and avoids changing
+ * the set for a brief disconnection.
  */
 export function targetSet(
   spec: SynchronousSpec | null,
@@ -149,7 +161,9 @@ export function targetSet(
   return isCurrentGood ? current : choose(spec, candidates);
 }
 
-/** What a new primary has in force from its first commit: who runs will stream in a moment. */
+/**
+ * The set for a new primary's first commit. It assumes that running standbys will stream shortly.
+ */
 export function firstSet(
   spec: SynchronousSpec | null,
   candidates: readonly SyncCandidate[],
@@ -167,7 +181,7 @@ const isOfShape = ({ number, names }: SyncSet, spec: SynchronousSpec): boolean =
   number === spec.number &&
   (spec.mode === 'any' ? names.length >= number : names.length === number);
 
-/** Who can never be promoted holds commits only when there are not enough others. */
+/** Standbys with priority 0 are chosen only if there are too few promotable ones. */
 function choose({ mode, number }: SynchronousSpec, from: readonly SyncCandidate[]): SyncSet {
   const promotable = from.filter(({ priority }) => priority > 0);
   const pool = promotable.length >= number ? promotable : from;
@@ -181,21 +195,24 @@ const byPreference = (a: SyncCandidate, b: SyncCandidate): number =>
   b.priority - a.priority ||
   a.name.localeCompare(b.name);
 
-// ── from one set to another ──────────────────────────────────────────────────────────────────
+// ── changing the set ─────────────────────────────────────────────────────────────────────────
 
 export type SyncStep =
-  /** One of the three writes. */
+  /** One of the three writes described at the top of this file. */
   | { readonly kind: 'change' | 'barrier' | 'guarantee'; readonly next: SyncState }
-  /** PostgreSQL has not all of `wanted` in force yet. */
+  /** Not all PostgreSQL processes have applied `wanted` yet. */
   | { readonly kind: 'await-reload' }
-  /** These have not flushed the barrier yet, and too few others have. */
+  /** Too few standbys have flushed the barrier LSN. `behind` lists those that have not. */
   | { readonly kind: 'await-flush'; readonly behind: readonly string[] }
   | { readonly kind: 'steady' };
 
-/** The part of the primary's report that counts, all of one moment. */
+/** The relevant fields of the primary's report. They must come from a single observation. */
 export type SyncSeen = Pick<PrimaryReport, 'syncNames' | 'isSyncInForce' | 'lsn' | 'standbys'>;
 
-/** The next step towards `target`; whoever asks may be another leader than a moment ago. */
+/**
+ * The next step towards `target`. It needs no in-memory state, because the leading operator may
+ * change between steps.
+ */
 export function nextSyncStep(sync: SyncState, target: SyncSet | null, seen: SyncSeen): SyncStep {
   const { wanted, guaranteed, barrier } = sync;
   if (seen.syncNames !== renderSyncNames(wanted)) return { kind: 'await-reload' };
@@ -221,7 +238,7 @@ export function nextSyncStep(sync: SyncState, target: SyncSet | null, seen: Sync
     : { kind: 'await-flush', behind };
 }
 
-/** What is wanted when a term begins, and nothing guaranteed: old commits may be on nobody else. */
+/** A term starts with no guarantee, because earlier commits may exist only on the new primary. */
 export const syncOfTerm = (wanted: SyncSet | null): SyncState => ({ ...ASYNCHRONOUS, wanted });
 
 function changedTo(target: SyncSet | null, guaranteed: SyncSet | null): SyncState {

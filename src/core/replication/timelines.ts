@@ -1,30 +1,30 @@
 /**
- * Where two servers of one cluster went different ways. A promotion begins a new timeline and notes
- * in a history file which timelines it came through, and at which position it left each (manual:
- * "Timelines"). Pure.
+ * Finds where the timeline histories of two servers diverge. A promotion starts a new timeline and
+ * writes a history file that lists each ancestor timeline and its switch point (see "Timelines" in
+ * the PostgreSQL manual).
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 
-/** A timeline that was left for the next one. */
+/** An ancestor timeline and the LSN at which the next one branched off. */
 export interface TimelineLeft {
   readonly timeline: number;
   readonly endLsn: Lsn;
 }
 
-/** The timeline that a server is on, and those it came through, oldest first. */
+/** A server's current timeline and its ancestors, oldest first. */
 export interface Lineage {
   readonly timeline: number;
   readonly history: readonly TimelineLeft[];
 }
 
-/** A stretch of WAL on one timeline; without an end it goes on as far as there is WAL. */
+/** A range of WAL on one timeline. If `endLsn` is null, it extends to the end of WAL. */
 export interface Stretch {
   readonly timeline: number;
   readonly fromLsn: Lsn;
   readonly endLsn: Lsn | null;
 }
 
-/** What the history files say that are known, by their timelines; the first timeline has none. */
+/** The contents of the known history files, keyed by timeline. Timeline 1 has no history file. */
 export type Histories = Readonly<Record<number, readonly TimelineLeft[]>>;
 
 /** The last position that two servers have in common. */
@@ -33,9 +33,9 @@ export type Fork = TimelineLeft;
 const BEGINNING: Lsn = '0/0';
 
 /**
- * The lines of a history file: `<timeline> <position at which it was left> <reason>`. A recovery that ends
- * before the timeline began that it was to follow has never been on it; PostgreSQL names it all the same
- * (timeline.c, `writeTimeLineHistory`).
+ * Parses a history file, whose lines are `<timeline> <switch point> <reason>`. If a recovery ends
+ * before its target timeline begins, PostgreSQL lists that timeline although the server never
+ * reached it (timeline.c, `writeTimeLineHistory`). Such entries are removed.
  */
 export function parseTimelineHistory(text: string): readonly TimelineLeft[] {
   const named = text.split('\n').flatMap((line) => {
@@ -48,17 +48,17 @@ export function parseTimelineHistory(text: string): readonly TimelineLeft[] {
   }, []);
 }
 
-/** Without what comes after a position. */
+/** Truncates a history at `endLsn`. */
 const wayUntil = (way: readonly TimelineLeft[], endLsn: Lsn): readonly TimelineLeft[] =>
   way
     .filter((_, index) => compareLsn(way[index - 1]?.endLsn ?? BEGINNING, endLsn) < 0)
     .map((each) => ({ ...each, endLsn: earlier(each.endLsn, endLsn) ?? endLsn }));
 
-/** Name of the history file of a timeline; the first one has none. */
+/** The name of a timeline's history file. Timeline 1 has none. */
 export const historyFile = (timeline: number): string =>
   `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
 
-/** Everything that a lineage came through, oldest first; the last stretch has no end. */
+/** The WAL ranges of a lineage, oldest first. The last range is open-ended. */
 export function wayOf({ timeline, history }: Lineage): readonly Stretch[] {
   return [...history, { timeline, endLsn: null }].map((each, index) => ({
     timeline: each.timeline,
@@ -67,7 +67,7 @@ export function wayOf({ timeline, history }: Lineage): readonly Stretch[] {
   }));
 }
 
-/** Whether a position of a timeline is one that a lineage came through. */
+/** Whether an LSN on a given timeline is part of the lineage. */
 export const isOnWay = (
   { timeline, lsn }: { readonly timeline: number; readonly lsn: Lsn },
   lineage: Lineage,
@@ -80,9 +80,9 @@ export const isOnWay = (
   );
 
 /**
- * Lineage of a timeline; null when no history file tells it. That of a descendant does, too: it
- * begins with its ancestors'. PostgreSQL takes a missing file for "no parents" (timeline.c,
- * `readTimeLineHistory`) and would look for the whole WAL on that one timeline.
+ * The lineage of a timeline, from its own history file or a descendant's, which includes it.
+ * Returns null if neither exists. PostgreSQL would treat a missing file as "no parents"
+ * (timeline.c, `readTimeLineHistory`) and look for all WAL on that one timeline.
  */
 export function lineageOf(timeline: number, histories: Histories): Lineage | null {
   if (timeline === 1) return { timeline, history: [] };
@@ -96,13 +96,14 @@ export function lineageOf(timeline: number, histories: Histories): Lineage | nul
 }
 
 /**
- * The lineage of the largest number whose history can be true: its numbers and positions rise, and
- * the known histories of its ancestors say the same.
+ * The lineage of the highest timeline with a consistent history: its timeline ids and LSNs ascend,
+ * and it agrees with the known histories of its ancestors.
  *
- * It need not be what PostgreSQL calls `latest`. That probes `<current + 1>.history` and upwards
- * until one is missing, takes the last one that exists, and only then looks whether it comes from
- * the current one (timeline.c, `findNewestTimeLine`): a recovery that begins on timeline 2 ends with
- * a FATAL error when 3 exists and branched off from 1. So a recovery is given a number.
+ * This can differ from PostgreSQL's `latest`, which probes upwards from `<current + 1>.history`
+ * until a file is missing, and only then checks that the last one descends from the current
+ * timeline (timeline.c, `findNewestTimeLine`). A recovery that starts on timeline 2 thus fails with
+ * a FATAL error if timeline 3 branched off from 1. pgswarm therefore specifies the target timeline
+ * by number.
  */
 export function newestLineage(histories: Histories): Lineage {
   const known = newestOf.get(histories);
@@ -112,7 +113,7 @@ export function newestLineage(histories: Histories): Lineage {
   return lineage;
 }
 
-/** Every file of an archive asks for it, and each switchover adds a history to all that were before. */
+/** Cached because it is needed for every archived file, and each switchover adds a history. */
 const newestOf = new WeakMap<Histories, Lineage>();
 
 function findNewest(histories: Histories): Lineage {
@@ -124,8 +125,8 @@ function findNewest(histories: Histories): Lineage {
 }
 
 /**
- * The position up to which both have the same WAL. `endless`: neither has left the timeline that
- * they are both on. `unrelated`: they share nothing.
+ * The last point up to which two lineages share WAL. Returns `endless` if both are still on the
+ * same timeline, and `unrelated` if they share nothing.
  */
 export function forkOf(one: Lineage, other: Lineage): Fork | 'endless' | 'unrelated' {
   const [a, b] = [wayOf(one), wayOf(other)];
@@ -136,7 +137,7 @@ export function forkOf(one: Lineage, other: Lineage): Fork | 'endless' | 'unrela
   return endLsn === null ? 'endless' : { timeline: last.timeline, endLsn };
 }
 
-/** What a server has beyond a fork, timeline by timeline. */
+/** A server's WAL ranges after the fork, one per timeline. */
 export function beyondFork(own: Lineage, fork: Fork): readonly Stretch[] {
   const all = wayOf(own);
   const at = all.findIndex(({ timeline }) => timeline === fork.timeline);
@@ -146,7 +147,7 @@ export function beyondFork(own: Lineage, fork: Fork): readonly Stretch[] {
     .filter(({ fromLsn, endLsn }) => endLsn === null || compareLsn(fromLsn, endLsn) < 0);
 }
 
-/** Once they have parted, a later timeline of the same number is another one: it began elsewhere. */
+/** Diverged servers can use the same id for different timelines, so compare the start LSN too. */
 function isSameStart(a: Stretch, b: Stretch | undefined): boolean {
   return b?.timeline === a.timeline && compareLsn(a.fromLsn, b.fromLsn) === 0;
 }

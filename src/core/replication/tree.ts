@@ -1,8 +1,8 @@
 /**
- * The tree of standbys that the spec declares (`upstream`), whoever is primary. A standby follows the
- * nearest server above it that can pass WAL on, and at last the primary. The declared upstreams have no
- * loop (`tree-checks.ts`), and nobody follows a server that is not above it: so nobody follows himself,
- * however many are passed over. Pure.
+ * The replication tree declared by `upstream` in the spec, which is independent of the current
+ * primary. A standby streams from its nearest ancestor that can relay WAL, or ultimately from the
+ * primary. The declared tree has no cycles (`tree-checks.ts`) and standbys follow only their
+ * ancestors, so skipping servers cannot create a cycle.
  */
 import { type ServerSpec } from '../spec/spec';
 
@@ -11,16 +11,16 @@ export interface Tree {
   readonly servers: readonly Pick<ServerSpec, 'name' | 'upstream'>[];
 }
 
-/** Whom a standby follows. */
+/** The upstream chosen for a standby. */
 export interface Followed {
   readonly server: string;
-  /** Why it is not the declared upstream, in a clause; null: it is. */
+  /** A clause that explains why this is not the declared upstream; null if it is. */
   readonly because: string | null;
 }
 
 /**
- * The standbys through which a server's WAL may come, the nearest first. It ends below the primary,
- * wherever that is in the tree: what is declared of a server does not count while it is primary.
+ * A server's ancestor standbys, nearest first. The list stops before the primary, wherever that is
+ * in the tree, because a server's `upstream` is ignored while it is primary.
  */
 export function lineAbove(server: string, { primary, servers }: Tree): readonly string[] {
   const upstreamOf = (name: string): string | undefined =>
@@ -33,7 +33,9 @@ export function lineAbove(server: string, { primary, servers }: Tree): readonly 
   return line;
 }
 
-/** `flawOf` says why a standby cannot pass WAL on to this server; null when it can. */
+/**
+ * Chooses the upstream. `flawOf` returns why a standby cannot relay WAL to this server, or null.
+ */
 export function whomToFollow(
   server: string,
   tree: Tree,
