@@ -1,4 +1,4 @@
-/** The archives of the servers: WAL that is not archived is a promise that is not kept. */
+/** Rules that monitor WAL archiving, the recovery window and the off-site copy. */
 import { archivePauseLeftMs } from '../archive/pause';
 import { bestWindow } from '../archive/window-report';
 import { type ArchiveFailure, type ArchiveReport } from '../protocol';
@@ -8,7 +8,7 @@ import { type View } from '../situation';
 import { archiveResumed } from '../transitions/maintenance';
 import { recorded, rule, type ConditionRaised, type Rule } from './rule';
 
-/** PostgreSQL tries again by itself: what is over sooner is not worth anybody's attention. */
+/** PostgreSQL retries archiving automatically, so shorter failures are not reported. */
 const FAILING_AFTER_MS = 15_000;
 
 const notArchived = (reason: string): ConditionRaised => ({ type: 'WalArchived', reason });
@@ -104,7 +104,7 @@ export const archiveRules: readonly Rule[] = [
   }),
 ];
 
-/** What is found in the servers' archives; null when it is nothing. */
+/** Collects the results of `find` over all archive reports; null if there are none. */
 function someOf<Found>(
   { servers }: View,
   find: (archive: ArchiveReport, server: string) => Found | null,

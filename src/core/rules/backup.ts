@@ -1,4 +1,4 @@
-/** Backups that were asked for: which server takes them, and how they ended. */
+/** Rules that assign a requested backup to a server and record its result. */
 import { type BackupOrder } from '../backup/backup';
 import { nextBackupId } from '../backup/names';
 import { backupTrouble, type BackupTrouble } from '../backup/recent';
@@ -84,8 +84,9 @@ export const backupRules: readonly Rule[] = [
 ];
 
 /**
- * A standby spares the primary the work; of several the first that streams, and is not late. Who has what
- * is needed for it goes first.
+ * Chooses a server, unless the request names one. Servers that satisfy `hasWhatItTakes` are
+ * preferred. Among them, the first streaming standby that is not delayed is used, to keep the load
+ * off the primary.
  */
 export function serverFor(
   view: View,
@@ -102,7 +103,7 @@ export function serverFor(
   return able.find(({ asStandby }) => asStandby !== null) ?? able[0] ?? null;
 }
 
-/** What a backup that has not begun waits for. */
+/** Describes what a pending backup is waiting for. */
 export const awaitedIn = (
   { state: { restart } }: View,
   { server }: Pick<BackupRequest, 'server'>,
@@ -111,7 +112,7 @@ export const awaitedIn = (
     ? (server ?? 'a server that runs')
     : `the end of the restarts (${restart.servers.join(', ')})`;
 
-/** With a PostgreSQL that answers: on shared storage only the primary has one. */
+/** PostgreSQL must accept connections. On shared storage, it runs only on the primary. */
 const isAble = (server: ServerView, view: View): boolean =>
   server.asPrimary !== null ||
   (server.asStandby !== null && isFollowing(server, view) && server.asStandby.isWarm !== true);
@@ -134,7 +135,10 @@ function orderFor(view: View, { request }: BackupTask, server: ServerView): Back
   };
 }
 
-/** null: there is none yet that was verified, and the first one has to be full. */
+/**
+ * The parent for an incremental backup. Null if the server has no verified base backup, in which
+ * case a full backup is taken.
+ */
 function newestOn({ report }: ServerView): string | null {
   const base = (report?.backups ?? []).filter(
     ({ method, verification, isUnverified }) =>

@@ -1,6 +1,6 @@
 /**
- * From nothing to a first primary. `initdb` is run on one server only, and only when every volume
- * has been seen to be empty: a volume that nobody has looked into may hold the only copy.
+ * Rules that establish the first primary. `initdb` runs on one server, and only after every volume
+ * has been reported empty, because an uninspected volume may hold the only copy of the data.
  */
 import { receivedBy } from '../failover/candidates';
 import { contractOfNewPrimary } from '../failover/contract';
@@ -18,13 +18,13 @@ const notReady = (reason: string): ConditionRaised => ({ type: 'Ready', reason }
 
 const isNew = ({ state }: View): boolean => state.systemIdentifier === null;
 
-/** How far the data of a server that nobody leads goes, by timeline first. */
+/** The end of a server's WAL before a primary is chosen. Compared by timeline, then by LSN. */
 interface Position {
   readonly timeline: number;
   readonly lsn: Lsn;
   /**
-   * It was primary and has not stopped in order: its WAL goes on for an unknown length, and holds all
-   * that any standby of this timeline has.
+   * The server was primary and did not shut down cleanly. Its WAL extends an unknown distance past
+   * `lsn` and includes everything that any standby on this timeline has.
    */
   readonly isOpen: boolean;
 }
@@ -52,26 +52,29 @@ function isAhead(a: Position, b: Position): boolean {
   return !b.isOpen && (a.isOpen || compareLsn(a.lsn, b.lsn) > 0);
 }
 
-/** Kept volumes of this cluster, when every server has been heard and some hold its data. */
+/** The existing volumes of this cluster, once all servers have reported and some hold data. */
 interface Kept {
   readonly tags: readonly VolumeTag[];
-  /** Why the declared primary cannot simply be started on what it has; null when it can. */
+  /** Why the declared primary cannot be started on its existing data; null if it can. */
   readonly obstacle: string | null;
 }
 
-/** Why nobody knows yet how far the data of a server goes; null: it is known. */
+/** Why the end of a server's WAL is not known yet; null if it is known. */
 function whyUnknown(server: ServerView, view: View): string | null {
   const { name, report, asStandby } = server;
   if (report === null) return silenceOf(server, view);
   if (goesBack(report)) {
     return `${name} goes back from a restore that nobody has accepted to the data from before`;
   }
-  // It may have more than it says.
+  // Until the standby has read all its local WAL, its reported LSN may be too low.
   const isReading = asStandby !== null && receivedBy(server) === null;
   return isReading ? `${name} still reads its own WAL` : null;
 }
 
-/** What it runs on says nothing of its data; earlier versions keep it there until there is a primary. */
+/**
+ * Whether the server is reverting an unaccepted restore, so that its report does not describe its
+ * original data. Earlier versions keep the restored copy until there is a primary.
+ */
 const goesBack = ({ restored, protocol = 1 }: Report): boolean =>
   restored !== null && protocol >= PROTOCOL_OF_GOING_BACK;
 
@@ -86,7 +89,7 @@ function keptObstacle(view: View, tags: readonly VolumeTag[]): string | null {
   return strayVolume(view) ?? differentClusters(tags) ?? laterData(view, tags);
 }
 
-/** A volume with the tag of another server has no business here. */
+/** Rejects a volume that is tagged for a different server or cluster. */
 function strayVolume(view: View): string | null {
   for (const server of view.servers) {
     const tag = tagOf(server);
@@ -103,7 +106,7 @@ function differentClusters(tags: readonly VolumeTag[]): string | null {
   return `the volumes hold different database clusters (${held}); remove the volume that is not wanted`;
 }
 
-/** The declared primary must be the server whose data goes furthest. */
+/** The declared primary must be the server with the most recent data. */
 function laterData(view: View, tags: readonly VolumeTag[]): string | null {
   const { primary } = view.spec;
   const declared = view.servers.find(({ name }) => name === primary);
@@ -126,13 +129,13 @@ function laterData(view: View, tags: readonly VolumeTag[]): string | null {
 const describe = ({ timeline, lsn, isOpen }: Position): string =>
   `timeline ${timeline}, ${lsn}${isOpen ? ' or later' : ''}`;
 
-/** The record in which `server` is the first primary. */
+/** The state record with `server` as the first primary. */
 function firstOf(
   view: View,
   server: ServerView,
   begun: { readonly kind: 'initialised' | 'adopted'; readonly tags: readonly VolumeTag[] },
 ): ClusterState {
-  // On shared storage the data is in one folder, and what others have is outdated.
+  // On shared storage, only one folder holds current data. The others are outdated.
   const tags = begun.tags.filter((tag) => !isShared(view) || tag.server === server.name);
   return firstPrimary(view.state, server.name, {
     ...begun,
@@ -155,7 +158,9 @@ const fillingFrom = (
   message: `restoring ${server} from ${describeOrder(order)}`,
 });
 
-/** What was restored begins a timeline of which there is no backup yet. */
+/**
+ * A restored cluster starts a new timeline without a backup, so the message suggests taking one.
+ */
 function firstPrimaryText({ name }: ServerView, { spec: { bootstrap, cluster } }: View): string {
   if (bootstrap === undefined) return `${name} has been initialised and is the first primary`;
   const from = describeOrder(bootstrap.restore);

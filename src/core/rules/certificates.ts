@@ -1,4 +1,4 @@
-/** The certificate that the spec names. */
+/** Reports problems with the TLS certificate configured in the spec. */
 import { type ServerView } from '../situation';
 import { rule, type Rule } from './rule';
 

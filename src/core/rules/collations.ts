@@ -1,7 +1,7 @@
 /**
- * An index is sorted as the collation library said when it was built. With another library, in another
- * image, it is searched in another order: rows are there and not found, and a unique one lets them in
- * twice. PostgreSQL warns in its log, and goes on.
+ * Detects collation version mismatches. An index is ordered by the collation library that built it.
+ * If an image has a different library version, index scans can miss rows and unique indexes can
+ * admit duplicates. PostgreSQL only logs a warning.
  */
 import { listNames, repairOf, type CollationsSeen } from '../postgres/contents';
 import { type ServerView, type View } from '../situation';
@@ -19,7 +19,7 @@ function differing({ servers, primary }: View): readonly Found[] {
   const onPrimary = primary === null ? [] : foundOn(primary);
   const isSame = (a: CollationsSeen, b: CollationsSeen): boolean =>
     a.database === b.database && JSON.stringify(a.changed) === JSON.stringify(b.changed);
-  // What is put right on the primary is put right on standbys with the same library.
+  // A repair on the primary also fixes standbys with the same library, so omit their duplicates.
   const elsewhere = servers
     .filter((server) => server !== primary)
     .flatMap(foundOn)

@@ -1,7 +1,7 @@
 /**
- * What was declared anew for running servers. What a reload brings into force the instances do by
- * themselves; what takes a restart, or a new container, goes to one server after the other. What a
- * server does not start with goes no further.
+ * Rules that roll out spec changes to running servers. Instance managers apply reloadable settings
+ * themselves. Changes that need a restart or a new container are applied to one server at a time,
+ * and the rollout stops if a server fails to start with them.
  */
 import { type Problem } from '../protocol';
 import { fencedSuccessorOf, successorsOf, whyNotNow } from '../restarts/rollout';
@@ -15,11 +15,13 @@ import { heldBackOn, pendingOf } from '../restarts/pending';
 
 const notApplied = (reason: string): ConditionRaised => ({ type: 'UpToDate', reason });
 
-/** Rollouts of one generation: what more of them would not bring into force is tried ever less often. */
+/** After this many rollouts for one generation, further attempts use exponential backoff. */
 export const ROLLOUTS_MAX = 4;
 const ROLLOUTS_WITHIN_MS = 3_600_000;
 
-/** Since the first of so many rounds: no more until then. Twice as long with each one. */
+/**
+ * The earliest start of the next rollout, measured from the first. It doubles with each attempt.
+ */
 const heldBackMs = (count: number): number =>
   count < ROLLOUTS_MAX ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLOUTS_MAX);
 
@@ -30,7 +32,7 @@ interface Refusal {
   readonly problem: Problem;
 }
 
-/** Servers that keep their settings from before, and why. */
+/** The servers that rejected the new settings and kept the previous ones, with the reasons. */
 const refusalsIn = ({ servers }: View): readonly Refusal[] =>
   servers.flatMap(({ name, report }) => {
     const tried = report?.problem ?? null;
@@ -41,7 +43,7 @@ const refusalsIn = ({ servers }: View): readonly Refusal[] =>
 
 const isFenced = ({ state }: View, name: string): boolean => state.fenced.includes(name);
 
-// ── who has to be restarted ──────────────────────────────────────────────────────────────────
+// ── required restarts ────────────────────────────────────────────────────────────────────────
 
 interface Need {
   readonly servers: readonly string[];
@@ -49,15 +51,16 @@ interface Need {
   readonly parameters: readonly string[];
 }
 
-/** What a standby waits with until the primary has it. */
+/** The parameters that a standby cannot apply until the primary has restarted with them. */
 function waitingFor(primary: ServerView, standby: ServerView): readonly string[] {
   const awaited = pendingOf(primary);
   return heldBackOn(standby).filter((name) => awaited.includes(name));
 }
 
 /**
- * The next round. What standbys need for themselves comes first, and the primary after them, unless it
- * is to have lower limits: then it follows in a round of its own, and the standbys that wait for it.
+ * The next round of restarts. Standbys normally restart before the primary. If limits are being
+ * lowered, standbys first restart for their other changes. A separate round then restarts the
+ * primary, followed by the standbys that were waiting for it.
  */
 export function needOf(view: View): Need | null {
   const { primary, spec } = view;
@@ -86,13 +89,13 @@ export function needOf(view: View): Need | null {
 const relief = (view: View): Rollout['primary'] =>
   successorsOf(view).length > 0 ? 'relieved' : 'last';
 
-/** The first one that is to be restarted, and how the primary is. */
+/** The first server to restart, and the restart strategy for the primary. */
 interface Beginning {
   readonly server: string;
   readonly primary: Rollout['primary'];
 }
 
-/** Why nothing is restarted now, although something should be; null when it may begin. */
+/** Why a required rollout must wait; null if it may begin. */
 function whyNotYet(view: View, beginning: Beginning): string | null {
   const { state, situation, generation } = view;
   const { rollouts } = state;
@@ -110,7 +113,10 @@ function whyNotYet(view: View, beginning: Beginning): string | null {
   return whyNotInPlace(view, beginning) ?? whyNotNow(view, beginning.server);
 }
 
-/** Writes need not stop for a restart, once a person gives the standby back. */
+/**
+ * Postpones an in-place restart of the primary if unfencing a standby would allow a switchover
+ * instead.
+ */
 function whyNotInPlace(view: View, { server, primary }: Beginning): string | null {
   if (server !== view.state.primary || primary !== 'last') return null;
   const kept = fencedSuccessorOf(view)?.name;
@@ -119,7 +125,7 @@ function whyNotInPlace(view: View, { server, primary }: Beginning): string | nul
   return `${kept} could take over meanwhile, and is kept stopped: pgswarm unfence ${cluster} ${kept}; pgswarm restart ${cluster} ${server} restarts ${server} in place now`;
 }
 
-/** What a server needs a restart for shows only when it has been told its settings. */
+/** A server's pending restarts are known only after it has received the current settings. */
 function isTold({ generation }: View, { report, asPrimary, asStandby }: ServerView): boolean {
   const told = report?.settings?.generation;
   return told === undefined || told === generation || (asPrimary ?? asStandby) === null;
@@ -158,7 +164,7 @@ const whyNoUpdateYet = (view: View, { name }: Update): string | null =>
 const mayUpdate = (view: View, update: Update): boolean =>
   view.spec.update.primary === 'automatic' && whyNoUpdateYet(view, update) === null;
 
-// ── for people ───────────────────────────────────────────────────────────────────────────────
+// ── messages ─────────────────────────────────────────────────────────────────────────────────
 
 const and = (names: readonly string[]): string => names.join(' and ');
 
@@ -173,7 +179,7 @@ function whatPersonsDo(view: View): string {
   return `${primary ?? ''} is the primary and waits for a person (update.primary: supervised): pgswarm restart ${cluster} ${primary ?? ''} restarts it in place${moving}`;
 }
 
-/** Nothing is left but what a person has to decide. */
+/** Whether the only remaining restarts need the user's action (`update.primary: supervised`). */
 const isForPersons = (view: View): boolean =>
   view.spec.update.primary === 'supervised' && needOf(view) === null;
 

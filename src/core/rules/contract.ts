@@ -1,4 +1,7 @@
-/** The record follows what the primary lives under, or leads it, so that it never promises more. */
+/**
+ * Rules that update the recorded contract. Each change is recorded either before or after the
+ * primary adopts it, so that the state record never claims more than the primary guarantees.
+ */
 import {
   assignedContract,
   isContractUnderstood,
@@ -22,12 +25,16 @@ function inWords(contract: Contract | null): string {
 
 const isSettled = ({ state }: View): boolean => state.primary !== null && state.change === null;
 
-/** What the primary said before it died may still be fresh when a person accepts what is lost with it. */
+/**
+ * How long an accepted data loss stays valid while the primary appears alive. Its last report may
+ * still be fresh when the user makes the request.
+ */
 const ACCEPTED_MS = 60_000;
 
 /**
- * A wish under terms for a primary that lives. Whoever has filed it takes it back, unless he is cut off: then
- * it would cost the proof, or the commits, of another day.
+ * A promotion request with `primaryIsDead` or `acceptsLoss` although the primary is alive. The CLI
+ * normally withdraws such a request but may have been disconnected. Left in place, the flags could
+ * make a later failover skip its safety checks or lose commits.
  */
 function outlivedTerms({ state, primary, situation }: View): PromotionRequest | null {
   const { request } = state;

@@ -1,4 +1,4 @@
-/** The roles and databases that the spec declares, and the tables that are replicated by themselves. */
+/** Rules that report on the declared roles, databases, publications and subscriptions. */
 import { PROTOCOL_OF_DATABASES, PROTOCOL_OF_LOGICAL, type Report } from '../protocol';
 import { quotedName } from '../postgres/declared';
 import { emptiedFirst } from '../postgres/subscriptions';

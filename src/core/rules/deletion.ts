@@ -1,6 +1,7 @@
 /**
- * Taking a cluster away: the primary first, so that its last WAL still reaches the standbys, then
- * the rest, then the records. The volumes stay unless the user asked otherwise.
+ * Rules that delete a cluster. The primary is removed first, so that its last WAL reaches the
+ * standbys, followed by the other objects and finally the records. Volumes are kept unless the user
+ * requested their removal.
  */
 import { applicationNetworkName, networkName } from '../names';
 import { volumesOf } from '../spec/volumes';
@@ -22,7 +23,9 @@ const isUp = ({ state }: TaskSeen): boolean => ['running', 'starting', 'preparin
 
 const isRunning = (view: View): boolean => view.swarm?.tasks.some(isUp) ?? true;
 
-/** Swarm calls a container running until its node says otherwise, or is removed from it. */
+/**
+ * Swarm lists a container as running until its node reports otherwise or is removed from the Swarm.
+ */
 function whatIsLeft({ swarm }: View): string {
   if (swarm === null) return 'Swarm has not been seen yet';
   const left = swarm.tasks.filter(isUp).map(({ service, nodeId }) => {
@@ -46,12 +49,12 @@ function volumesLeft(view: View): ServerView | null {
   );
 }
 
-/** The one that the spec names may never have been on the node: then no server has run there with it. */
+/** The candidate images for the removal job. The spec's image may never have reached the node. */
 const imagesThere = ({ spec, state, situation }: View): readonly string[] => [
   ...new Set([spec.image, state.image, situation.image].filter((image) => image != null)),
 ];
 
-/** The rules of a cluster that is being deleted; none of the others is looked at then. */
+/** The only rules that are evaluated while a cluster is being deleted. */
 export const deletionRules: readonly Rule[] = [
   rule<ServiceSeen>({
     id: 'delete-service',
@@ -100,7 +103,7 @@ export const deletionRules: readonly Rule[] = [
     steps: ({ id, name }, { swarm, spec }) => [
       ...(swarm?.networks ?? [])
         .filter((network) => network.name === applicationNetworkName(spec.cluster))
-        // Applications may be in it still.
+        // Applications may still be attached to this network.
         .map((apps) => ({
           kind: 'remove-network' as const,
           id: apps.id,

@@ -1,4 +1,4 @@
-/** Room in the volumes: told before it is gone, and what is given up for it. */
+/** Rules that warn of low disk space and report the measures taken. */
 import { describeSpace, type VolumeSpace } from '../disk-space';
 import { type LogicalSlot } from '../postgres/contents';
 import { archiveVolumeName } from '../names';
@@ -21,7 +21,7 @@ export const diskSpaceRules: readonly Rule[] = [
     about:
       'A data volume gets full: slots of servers that are away go first, then writes are refused.',
     type: 'DataVolume',
-    // All see the same shared storage.
+    // All servers see the same shared storage, so report it only for the primary.
     roomOf: ({ name, report }, view) =>
       isShared(view) && name !== view.state.primary ? null : (report?.dataVolume ?? null),
     words: ({ server, room }, view) =>
@@ -62,14 +62,17 @@ export const diskSpaceRules: readonly Rule[] = [
 interface SlotLeft {
   readonly server: string;
   readonly slot: LogicalSlot;
-  /** The primary has another one with this name. */
+  /** The primary has a different slot with the same name, so this one blocks synchronization. */
   readonly isInTheWay: boolean;
 }
 
-/** Less than this share of the data volume is no trouble. */
+/** Retained WAL below this fraction of the data volume is not reported. */
 const KEPT_SHARE = 0.1;
 
-/** Whoever has read from it may still fetch there what he lacks, so a person has to let go of it. */
+/**
+ * Inactive logical slots on standbys. A subscriber may still need their changes, so only the user
+ * may drop them.
+ */
 const slotsLeft = (view: View): readonly SlotLeft[] =>
   view.servers.flatMap(({ name, asStandby, report }) =>
     asStandby === null

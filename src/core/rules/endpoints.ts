@@ -1,4 +1,4 @@
-/** The endpoints of a cluster: one address for all clients, whoever is primary. */
+/** Rules that manage endpoints, which give clients a stable address for the current primary. */
 import { type ServiceSeen, type TaskSeen } from '../observation';
 import { PROTOCOL_OF_ENDPOINTS } from '../protocol';
 import { type ServerView, type View } from '../situation';
@@ -10,7 +10,7 @@ import { rule, type ConditionRaised, type Rule } from './rule';
 
 const notReady = (reason: string): ConditionRaised => ({ type: 'EndpointReady', reason });
 
-/** Before there is data nobody has anything to connect to. */
+/** Endpoints are not created until the cluster has been initialised. */
 const endpointsOf = ({ desired, state }: View): NonNullable<View['desired']>['endpoints'] =>
   state.systemIdentifier === null ? null : (desired?.endpoints ?? null);
 
@@ -46,8 +46,8 @@ const drift = (view: View): Drift | null => drifts(view)[0] ?? null;
 export const isEndpointDrifted = (view: View): boolean => drift(view) !== null;
 
 /**
- * Servers that have new keys only do not answer an endpoint with one from before: it gets its new one first.
- * One that does not run asks nobody.
+ * Whether a running endpoint still has an old key. It must be updated before the servers, which
+ * reject it once they have only the new keys. Stopped endpoints send no requests and are ignored.
  */
 export const hasFormerKey = (view: View): boolean =>
   drifts(view).some(
@@ -55,7 +55,10 @@ export const hasFormerKey = (view: View): boolean =>
       isRunning(taskOf(view, desired)) && paths.some((path) => path.startsWith('secret ')),
   );
 
-/** One at a time: clients of the others go on. Nobody waits for one on a node that is lost. */
+/**
+ * Updates one endpoint at a time, so that the others keep serving clients. An endpoint on a node
+ * that is down does not block the rest.
+ */
 const nextUpdate = (view: View): Drift | null =>
   (endpointsOf(view)?.services ?? []).some((each) => isStarting(view, taskOf(view, each)))
     ? null
@@ -103,7 +106,7 @@ const tooOld = (view: View): ServerView | null =>
         ({ report }) => report !== null && (report.protocol ?? 1) < PROTOCOL_OF_ENDPOINTS,
       ) ?? null);
 
-/** Why one of the endpoint's own nodes is not found. */
+/** Why a selector in `endpoint.nodes` cannot be resolved; null if all can. */
 export function lostNode({ spec, swarm }: View): string | null {
   for (const selector of spec.endpoint?.nodes ?? []) {
     const found = swarm === null ? null : resolveNode(selector, swarm.nodes);

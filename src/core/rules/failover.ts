@@ -1,10 +1,10 @@
 /**
- * An unplanned change of primary. Two questions are kept apart: whether the primary is lost, which
- * begins it, and whether the old primary can still write, which must be excluded before anybody is
- * named. docs/development/decisions/007 has the protocol.
+ * Rules for a failover, an unplanned change of primary. A failover begins when the primary is
+ * considered failed. Promotion requires separate evidence that the old primary can no longer write.
+ * The protocol is described in docs/development/decisions/007.
  *
  *   electing → promoting → done
- *       └─→ given up: the old primary is back and goes on
+ *       └─→ aborted: the old primary has returned and keeps its role
  */
 import { judgeCandidates, type Candidate, type Judgement } from '../failover/candidates';
 import { inDoubt, ruledOutFor } from '../failover/rule-out';
@@ -28,7 +28,7 @@ import { lossAssessed } from '../transitions/losses';
 import { proofAtPromotion, type LossProof } from '../failover/loss-proof';
 import { confirmedTooMuch } from '../replication/lost-changes';
 
-/** Why the old primary cannot acknowledge anything any more; null while it might. */
+/** The evidence that the old primary can no longer acknowledge commits; null if there is none. */
 function whyHarmless(view: View, found: InFlight | null): string | null {
   const { request, contract, primary } = view.state;
   const old = primary ?? '';
@@ -43,8 +43,8 @@ interface Election extends InFlight {
 }
 
 /**
- * Whose answer is missing where nothing but the end of its lease speaks against the old primary: with the
- * promises of the others it could go on. Empty: nobody's.
+ * Describes the peers whose roll call answers are still required; empty if none are. They matter
+ * when lease expiry is the only evidence, because the old primary could be running on promises.
  */
 function whoMustAnswer(found: Election, view: View): string {
   const { contract, request } = view.state;
@@ -61,40 +61,45 @@ function election(view: View): Election | null {
   return found === null ? null : { ...found, judgement: judgeCandidates(view) };
 }
 
-/** The best candidate, once everybody who might be better has spoken. */
+/** The best candidate, once promotion is safe and better ones have had time to answer. */
 function elected(found: Election, view: View): Candidate | null {
   const { judgement, change, phaseAgeMs } = found;
-  // Also now: a leader that had not known of this election may have granted another lease.
+  // Check again, because a leader that was unaware of this election may have granted a new lease.
   if (change.harmless === null || whyHarmless(view, found) === null) return null;
   if (whoMustAnswer(found, view) !== '') return null;
   const isAwaited = judgement.rejected.some(({ isPassing }) => isPassing);
-  // A better one may be about to answer; one that is dead must not hold up the others for long.
+  // A better candidate may be about to answer, but a dead one must not delay the failover for long.
   return isAwaited && phaseAgeMs < STRAGGLERS_MS ? null : (judgement.fit[0] ?? null);
 }
 
-/** Where the WAL of an old primary ends that is back, stopped, and could go on. */
+/**
+ * The old primary's end of WAL, if it has returned, is stopped and could resume; otherwise null.
+ */
 function returned({ from, change }: Election): Lsn | null {
   const control = stopAnswer(from, change)?.control;
   return from?.report?.problem === null && control != null ? control.endLsn : null;
 }
 
-/** Nobody is fit, or the old primary has what nobody else has. */
+/**
+ * Whether to reinstate the old primary, because no candidate is eligible or none has all its WAL.
+ */
 function shouldGoOn(found: Election, view: View): boolean {
   const { spec, state } = view;
   const end = returned(found);
   if (end === null) return false;
-  // Whoever keeps it stopped, and accepts the loss, has decided.
+  // Do not overrule a user who has fenced the old primary and accepted the loss.
   if (isKept(found, view) && state.request?.acceptsLoss === true) return false;
   const best = found.judgement.fit[0];
   if (best !== undefined) {
     return found.change.cause !== 'unusable' && compareLsn(best.receivedLsn, end) < 0;
   }
-  // What should pass may not: a server that waits for this one to run again, for example.
+  // Limit the wait, because a transient obstacle can persist. For example, a standby may be waiting
+  // for the old primary to start.
   const isAwaited = found.judgement.rejected.some(({ isPassing }) => isPassing);
   return !isAwaited || found.phaseAgeMs > spec.failover.ttlMs + STRAGGLERS_MS;
 }
 
-/** A person keeps the old primary stopped, and asks for another one. */
+/** Whether the user has fenced the old primary in order to promote another server. */
 const isKept = ({ change }: Election, { state }: View): boolean =>
   state.fenced.includes(change.from);
 
@@ -258,7 +263,10 @@ const outcomeOf = (found: Election, view: View): string =>
     ? 'is kept stopped, and stays the primary'
     : 'is back, and goes on as primary';
 
-/** With a guarantee nothing that was acknowledged is beyond the candidate, whatever was written. */
+/**
+ * Records the LSNs from which the loss is estimated. With a proof, no acknowledged commit lies
+ * beyond the candidate's LSN, even if the old primary wrote more WAL.
+ */
 function withEnd(
   change: RoleChange,
   { receivedLsn }: Candidate,

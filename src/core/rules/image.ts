@@ -1,19 +1,19 @@
 /**
- * The image of a cluster's servers. An operator with another one does not bring it along: it is
- * recorded what the servers run, and changed when a person says so, or in the spec's window. How it
- * gets to the servers then, one after the other, is decided by the rules of their services.
+ * Rules that choose the servers' image. Upgrading the operator does not upgrade the servers. Their
+ * image is recorded, and changes only on request or during the spec's update window. The service
+ * rules then roll it out to one server at a time.
  */
 import { isInWindow, isSameImage, runningImage } from '../swarm/image';
 import { type View } from '../situation';
 import { recorded, rule, type Rule } from './rule';
 import { withImage } from '../transitions/maintenance';
 
-/** A record of an earlier version does not say it. */
+/** The running image, if the state record comes from an earlier version and lacks one. */
 function unrecordedImage({ state, swarm }: View): string | null {
   return state.image === undefined && swarm !== null ? runningImage(state, swarm.services) : null;
 }
 
-/** The operator's own, when its time has come. */
+/** The operator's image, if the servers should be upgraded to it now. */
 function dueImage({ state, spec, situation, primary }: View): string | null {
   const { window } = spec.update;
   const { image, now } = situation;

@@ -1,6 +1,7 @@
 /**
- * The way from the present keys and passwords of a cluster to the next ones: every server gets the next ones
- * beside the present ones, all use them from one moment on, and the others are taken away when a person says so.
+ * Rules for root key rotation. Every server first receives the next keys and passwords alongside
+ * the current ones. All servers then switch together, and the old keys are removed when the user
+ * finishes the rotation.
  */
 import { type SecretSeen } from '../observation';
 import { type View } from '../situation';
@@ -15,13 +16,13 @@ export const knowsKey = ({ state, situation: { fingerprints } }: View): boolean 
   fingerprints === null ||
   [fingerprints.control, fingerprints.next].includes(state.key);
 
-/** The next ones have become the present ones, and there are no others any more. */
+/** Whether the next keys have become the operator's current and only keys. */
 const isOver = ({ state, situation: { fingerprints } }: View): boolean =>
   state.key !== undefined &&
   fingerprints?.next === undefined &&
   fingerprints?.control === state.key;
 
-/** Every password that pgswarm has given is given anew; those of people and of secrets stay. */
+/** The roles whose password pgswarm generated. Passwords set by users or from secrets are kept. */
 function rolesToRotate({ spec, primary }: View): readonly string[] {
   const { isPasswordChanged = false, declared } = primary?.report ?? {};
   const changed = declared?.passwordsChanged ?? [];
@@ -36,7 +37,7 @@ function rolesToRotate({ spec, primary }: View): readonly string[] {
 
 const KEY_SECRET = /^pgswarm\.[^.]+\.(control|replication|owner|endpoint|next)\.[^.]+$/;
 
-/** Secrets of keys from before that no service has any more. */
+/** The secrets of old keys that no service references any more. */
 function leftSecrets(view: View): readonly SecretSeen[] | null {
   const { swarm, desired } = view;
   if (swarm === null || desired === null) return null;

@@ -1,4 +1,4 @@
-/** Dumps that are loaded into the running primary. */
+/** Rules that load a dump into the running primary. */
 import {
   describeLoad,
   keptName,
@@ -67,7 +67,7 @@ function endOf(view: View): LoadResult | null {
   return { ...result, problem: work.state === 'done' ? null : work.words };
 }
 
-/** Why nobody will say how it ended; null while somebody will. */
+/** Why the result of the load will never be reported; null if it still can be. */
 function whyLost(
   { server, bootId }: NonNullable<LoadTask['begun']>,
   { primary }: View,

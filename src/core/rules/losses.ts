@@ -1,4 +1,7 @@
-/** What is found out after a change of role, and must outlive the leader that saw it. */
+/**
+ * Rules that record timelines, data loss and interruptions, so that these facts survive a change of
+ * leading operator.
+ */
 import { type Divergence, type Interruption } from '../protocol';
 import { sourceText } from '../history';
 import { newInterruptions } from '../interruptions';
@@ -22,7 +25,7 @@ interface Found {
   readonly divergence: Divergence;
 }
 
-/** A loss that a rejoined server has counted and that the ledger does not have yet. */
+/** A divergence that a rejoined server has measured and that is not in `losses` yet. */
 function uncounted({ servers, state }: View): Found | null {
   for (const server of servers) {
     const divergence = server.report?.divergence ?? null;

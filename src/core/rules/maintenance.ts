@@ -1,7 +1,7 @@
 /**
- * What people do to single servers: keep one stopped, or restart one after the other. A restart
- * goes on to the next server only when the one before runs as it did, so that a setting with which
- * PostgreSQL does not start takes one standby away, and not the cluster.
+ * Rules for fencing, rolling restarts and reclones. A restart proceeds to the next server only when
+ * the previous one is healthy again, so a setting that prevents startup takes down one standby
+ * rather than the cluster.
  */
 import { isFed } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
@@ -17,13 +17,13 @@ import { isFollowing } from '../servers/following';
 
 interface UnderRestart {
   readonly name: string;
-  /** null: the spec does not list it any more. */
+  /** Null if the server is no longer in the spec. */
   readonly server: ServerView | null;
-  /** Those after it, in order. */
+  /** The remaining servers, in restart order. */
   readonly others: readonly string[];
 }
 
-/** The server whose turn it is. */
+/** The server that is currently due to restart. */
 function underRestart({ state, servers }: View): UnderRestart | null {
   const name = turnOf(state);
   if (name === null) return null;
@@ -31,13 +31,13 @@ function underRestart({ state, servers }: View): UnderRestart | null {
   return { name, others, server: servers.find((each) => each.name === name) ?? null };
 }
 
-/** Why a server needs no restart any more; null while it does. */
+/** Why the server's restart is complete or unnecessary; null while it is pending. */
 function whyDone({ name, server }: UnderRestart, view: View): string | null {
   if (server === null) return `${name} is not in the spec any more`;
   if (view.state.fenced.includes(name)) return `${name} is kept stopped`;
   if (isIdle(server, view)) return `PostgreSQL does not run on ${name}`;
   if (server.report?.restartedFor !== view.state.restart?.id) return null;
-  // It has been started, but its container is not the one that is wanted.
+  // PostgreSQL has restarted, but the container must also be up to date.
   if (isDrifted(server, view) || isBeingReplaced(server, view)) return null;
   if (server.asPrimary !== null) return `${name} has been restarted and accepts writes`;
   if (isDelayed(server.spec)) {
@@ -46,7 +46,7 @@ function whyDone({ name, server }: UnderRestart, view: View): string | null {
   return streamsAgain(server, view) ? `${name} has been restarted and streams again` : null;
 }
 
-/** By its own word, too: what the primary says of its stream may be from before the restart. */
+/** Also checks the standby's own report, because the primary's may predate the restart. */
 const streamsAgain = (server: ServerView, view: View): boolean =>
   server.asStandby?.receiver?.status === 'streaming' && isFed(server, view);
 

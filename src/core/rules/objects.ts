@@ -1,7 +1,7 @@
 /**
- * The cluster's objects in Swarm: network, secrets, one service per server. What is missing is
- * made, what was edited by hand is put right, what does not belong is removed. Volumes are never
- * touched here: a service that comes back finds its data.
+ * Rules that reconcile the cluster's Swarm objects: the network, the secrets and one service per
+ * server. They create missing objects, revert manual edits and remove obsolete objects. They never
+ * touch volumes, so a recreated service finds its data.
  */
 import { type ServiceDesired, type Step } from '../steps';
 import { desiredNetwork, networkOptions } from '../swarm/desired';
@@ -28,23 +28,23 @@ import {
 
 const notReady = (reason: string): ConditionRaised => ({ type: 'ObjectsReady', reason });
 
-/** Its turn has come, and nobody relieves it. */
+/** Whether the rollout has reached the primary and restarts it without a switchover. */
 const isTurnInPlace = ({ state }: View): boolean =>
   state.restart?.rollout !== undefined &&
   state.restart.rollout.primary !== 'relieved' &&
   turnOf(state) === state.primary;
 
-/** A person wants it restarted, whatever the others are. */
+/** Whether the user requested this server's restart, which ignores the state of the others. */
 const isAskedFor = ({ name }: ServerView, { state }: View): boolean =>
   state.restart !== null && state.restart.rollout === undefined && turnOf(state) === name;
 
-/** The first update that may be made now: never two servers at once. */
+/** The next service that may be updated now. Servers are updated one at a time. */
 function nextUpdate(view: View): Drift | null {
   const asked = drifts(view).find(({ server }) => isAskedFor(server, view));
   if (asked !== undefined) return asked;
   const [drift] = drifts(view);
   if (drift === undefined) return null;
-  // A new leader has heard nobody yet: to him none of them works.
+  // A new leading operator has no reports yet and would consider every server down.
   if (view.state.systemIdentifier !== null && !isIntroduced(view)) return null;
   if (hasFormerKey(view)) return null;
   if (isWorkingPrimary(drift.server, view) && !isTurnInPlace(view)) return null;
@@ -53,7 +53,7 @@ function nextUpdate(view: View): Drift | null {
   return others.some((server) => isInTheWay(server, view)) ? null : drift;
 }
 
-/** Its service is there, but its PostgreSQL is not up yet, or about to go for a new container. */
+/** Whether the service exists but PostgreSQL is not up yet or its container is being replaced. */
 function isOnItsWay(server: ServerView, view: View): boolean {
   if (view.state.systemIdentifier === null || server.service === null) return false;
   const isAtWork = server.asPrimary !== null || server.asStandby !== null || isIdle(server, view);
@@ -67,8 +67,9 @@ interface Unfetched {
 }
 
 /**
- * Credentials for a registry go with a service, and an operator that has just started may have others.
- * Once for each leader: more would be of no use.
+ * A service to resubmit because its image could not be pulled. Registry credentials are sent with
+ * the service, and a newly started operator may have different ones. Each leader tries once, since
+ * a retry would send the same credentials.
  */
 function unfetched({ servers, desired, situation }: View): Unfetched | null {
   const server = servers.find(
@@ -87,20 +88,20 @@ const ownNetwork = ({ swarm, spec }: View): NetworkSeen | undefined =>
 
 interface WrongNetwork {
   readonly name: string;
-  /** What it has, and what the spec asks for instead. */
+  /** Each difference, with the actual and the requested value. */
   readonly differences: readonly string[];
 }
 
 function wrongNetwork(view: View): WrongNetwork | null {
   const seen = ownNetwork(view);
-  // Swarm has not given it its addresses yet.
+  // Swarm has not allocated the subnet yet.
   if (seen === undefined || seen.subnets.length === 0) return null;
   const { network } = view.spec;
   const differences = [
     ...(seen.subnets.includes(network.subnet)
       ? []
       : [`has the subnet ${seen.subnets.join(', ')}, the spec asks for ${network.subnet}`]),
-    // What the spec does not name is as it was made.
+    // Options that the spec does not set are not compared.
     ...Object.entries(networkOptions(network))
       .filter(([name, value]) => seen.options?.[name] !== value)
       .map(([name, value]) => optionText(name, seen.options?.[name], value)),
@@ -114,8 +115,8 @@ function optionText(name: string, present: string | undefined, wanted: string): 
 }
 
 /**
- * Swarm makes a network whose addresses another one has, but never gives it any, and says so only
- * in its log: no server would start.
+ * Another network that overlaps the cluster's subnet. Swarm would create the cluster's network but
+ * never allocate its addresses, and would only log the error. No server could start.
  */
 function rivalNetwork(view: View): NetworkSeen | null {
   const own = ownNetwork(view);
@@ -123,11 +124,14 @@ function rivalNetwork(view: View): NetworkSeen | null {
   return view.swarm.networks.find((other) => other !== own && isRival(other, view)) ?? null;
 }
 
-/** Local networks of this manager are no obstacle to Swarm: they were looked at when it was applied. */
+/**
+ * The manager's local networks do not affect Swarm's allocation. They are checked when the spec is
+ * applied.
+ */
 const isRival = ({ driver, subnets }: NetworkSeen, { spec }: View): boolean =>
   driver === 'overlay' && subnets.some((subnet) => doOverlap(subnet, spec.network.subnet));
 
-/** A network that is there already keeps what it was made with. */
+/** The remedy depends on whether the network exists, because its subnet cannot be changed. */
 function rivalRemedy(view: View): string {
   if (ownNetwork(view) !== undefined) {
     return 'remove that network, or delete the cluster (the volumes are kept) and apply it again with another subnet';
@@ -157,7 +161,7 @@ function sharedPlace({ servers }: View): SharedPlace | null {
   return null;
 }
 
-/** It still counts as a peer of the primary, or for its commits: that ends first. */
+/** A service must not be removed while its server is a peer or in a synchronous set. */
 function isReliedOn(service: string, { state, spec }: View): boolean {
   const names = [...(state.contract?.peers ?? []), ...namesInSyncSets(state)];
   return names.some((name) => serviceName(spec.cluster, name) === service);
@@ -173,7 +177,7 @@ export const objectRules: readonly Rule[] = [
     because: (rival, view) =>
       `${view.spec.network.subnet} overlaps ${rival.subnets.join(', ')}, the subnet of the network ${rival.name}: ${rivalRemedy(view)}`,
     condition: notReady('SubnetTaken'),
-    // Every server needs it.
+    // No server can start without the network.
     blocks: true,
   }),
   rule<WrongNetwork>({
@@ -288,7 +292,7 @@ export const objectRules: readonly Rule[] = [
       if (desired === null || desired.services.length < view.servers.length) return null;
       const services = [...desired.services, ...(desired.endpoints?.services ?? [])];
       const names = new Set(services.map(({ name }) => name));
-      // A name that is mistyped must not take the address away that clients use.
+      // A mistyped node name must not remove an endpoint that clients are using.
       const isToStay = (name: string): boolean => isEndpoint(name) && lostNode(view) !== null;
       return (
         view.swarm?.services.find(

@@ -1,4 +1,4 @@
-/** The last leg of every change of role: a new primary has been named and is being promoted. */
+/** Rules for the last phase of every role change, in which the recorded new primary is promoted. */
 import { contractOfNewPrimary } from '../failover/contract';
 import { type PostgresReport } from '../protocol';
 import { type ServerView, type View } from '../situation';
@@ -16,11 +16,11 @@ export interface InFlight {
   readonly change: RoleChange;
   readonly from: ServerView | null;
   readonly to: ServerView | null;
-  /** How long this leader has seen the present phase. */
+  /** Time since this leader first saw the current phase. */
   readonly phaseAgeMs: number;
 }
 
-/** The change of role that is under way, when it is in this phase. */
+/** The role change in progress, if it is in the given phase. */
 export function inFlight(view: View, phase: RoleChange['phase']): InFlight | null {
   const { change } = view.state;
   if (change?.phase !== phase) return null;
@@ -37,16 +37,19 @@ export function inFlight(view: View, phase: RoleChange['phase']): InFlight | nul
 
 type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
 
-/** What the old primary says once it is stopped because this change told it so, and stays so. */
+/**
+ * The old primary's report, once it has stopped on the orders of this change and will therefore
+ * stay stopped.
+ */
 export function stopAnswer(from: ServerView | null, change: RoleChange): StoppedReport | null {
   const report = from?.report;
   if (report?.obeys?.task !== 'stop' || report.obeys.rollCall !== change.id) return null;
   if (report.postgres.state !== 'stopped') return null;
-  // That it is stopped is true of a restored copy, too; where its WAL ends is of no meaning.
+  // The stop counts even on a restored copy, but that copy's end of WAL is irrelevant.
   return report.restored === null ? report.postgres : { ...report.postgres, control: null };
 }
 
-/** The record in which `primary` begins its term. */
+/** The state record that starts the term of `primary`. */
 export function newPrimary(view: View, change: RoleChange, primary: string): ClusterState {
   return nameNewPrimary(view.state, change, {
     primary,
@@ -56,7 +59,7 @@ export function newPrimary(view: View, change: RoleChange, primary: string): Clu
   });
 }
 
-/** null when the new primary is the one that the spec declares. */
+/** Returns null if the new primary is the declared one, or takes over only for a rollout. */
 function overrideFor(view: View, change: RoleChange, primary: string): Override | null {
   const declared = view.spec.primary;
   if (primary === declared || isForRollout(view, change)) return null;
@@ -71,18 +74,24 @@ function overrideFor(view: View, change: RoleChange, primary: string): Override 
   };
 }
 
-/** A primary is relieved for its restart only: the declared one follows, unless it was overridden before. */
+/**
+ * Whether the switchover only serves to restart the primary. The role then returns to the declared
+ * primary, unless an override was already active.
+ */
 const isForRollout = (view: View, { cause }: RoleChange): boolean =>
   cause === 'turn' && activeOverride(view) === null && isToBeRelieved(view.state);
 
-/** A restore stops PostgreSQL long before it is accepted, perhaps under another leader. */
+/**
+ * The write downtime so far. A restore uses the wall clock, because PostgreSQL stopped long before
+ * it was accepted, possibly under a different leading operator.
+ */
 function gapOf({ kind }: RoleChange, { state, situation }: View): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;
   const stoppedAt = state.restore?.stoppedAt;
   return stoppedAt === undefined ? null : Date.parse(situation.now) - Date.parse(stoppedAt);
 }
 
-/** Of a change after which commits still waited. */
+/** The total write downtime, including the wait for synchronous standbys after the promotion. */
 function wholeGapOf({ kind, writeGapMs, at }: LastChange, { situation }: View): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;
   return writeGapMs === null ? null : writeGapMs + Date.parse(situation.now) - Date.parse(at);
@@ -152,7 +161,7 @@ export const promotionRules: readonly Rule[] = [
   }),
 ];
 
-/** Looked at after the failover: a new primary that has died is not waited for. */
+/** Evaluated after the failover rules, so that a new primary that fails can be replaced. */
 export const promotionWaits: readonly Rule[] = [
   rule<InFlight>({
     id: 'promotion-await',

@@ -1,7 +1,6 @@
 /**
- * The declared primary: the user's intent. A spec that names another server than the recorded
- * primary asks for a switchover, which begins when the target is fit, and is refused with the
- * reason for as long as it is not.
+ * Rules that start switchovers. Declaring a primary other than the recorded one requests a
+ * switchover. It begins once the target is eligible; until then, the obstacle is reported.
  */
 import { backoffMs } from '../backoff';
 import { priorityOf } from '../failover/priority';
@@ -14,22 +13,22 @@ import { recorded, rule, type Rule } from './rule';
 import { hasRoom, isFull } from '../servers/volume';
 import { switchoverObstacle, type Obstacle } from '../failover/switchover-obstacle';
 
-/** Wait after a switchover was given up: this long, doubled each time, at most an hour. */
+/** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const RETRY_AFTER_MS = 60_000;
 const RETRY_AFTER_MAX_MS = 3_600_000;
 
-/** How long the same generation is left alone after it was given up. */
+/** The delay before an aborted switchover is retried for the same spec generation. */
 export function retryAfterMs(attempts: number): number {
   return backoffMs(attempts, RETRY_AFTER_MS, RETRY_AFTER_MAX_MS);
 }
 
-/** Why another primary is wanted. */
+/** A desired switchover, with its reason and any obstacle. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
   readonly target: ServerView;
   readonly obstacle: Obstacle | null;
 }
 
-/** Who is to be primary instead of the present one, when no change is under way. */
+/** The desired switchover, if there is one and no role change or restore is in progress. */
 function requested(view: View): Request | null {
   const { state, servers } = view;
   if (state.primary === null || state.change !== null || state.restore !== null) return null;
@@ -38,7 +37,7 @@ function requested(view: View): Request | null {
   if (wish === null || target === undefined) return relieved(view);
   const rollout = state.request === null ? state.restart?.rollout : undefined;
   if (rollout !== undefined) {
-    // Whoever has not had its turn yet is not the one to come back.
+    // Do not switch back during a rollout, because the target may not have been restarted yet.
     const because = `servers are being restarted (${rollout.because}), and it takes over afterwards`;
     const obstacle = { reason: 'RestartUnderWay', because };
     return relieved(view) ?? { target, reason: wish.reason, obstacle };
@@ -56,7 +55,9 @@ function byHand({ state }: View): Wish | null {
   return request === null ? null : { to: request.to, reason: `asked for by ${request.by}` };
 }
 
-/** The spec's primary, unless a failover or a person has decided otherwise since. */
+/**
+ * A switchover to the declared primary, unless a failover or manual promotion has overridden it.
+ */
 function declared(view: View): Wish | null {
   const { spec, state, generation } = view;
   if (activeOverride(view) !== null) {
@@ -67,13 +68,13 @@ function declared(view: View): Wish | null {
     : { to: spec.primary, reason: `declared in generation ${generation}${origin(view)}` };
 }
 
-/** By which commit, for a spec from a Git repository. */
+/** A message suffix that names the commit, for a spec from a Git repository. */
 function origin({ situation }: View): string {
   const { source } = situation.record;
   return source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
 }
 
-/** The override that holds now; once the spec has declared another primary it never does again. */
+/** The override in effect. It ends permanently when the spec declares a different primary. */
 export function activeOverride({ spec, state }: View): Override | null {
   const { override, primary } = state;
   return override?.declared === spec.primary && primary !== spec.primary ? override : null;
@@ -86,13 +87,15 @@ function isFailbackDue({ spec, situation, nowMs }: View): boolean {
 }
 
 interface Relief extends Pick<RoleChange, 'reason' | 'cause'> {
-  /** The primary goes anyway: an attempt that was given up is made again at once. */
+  /**
+   * The primary will become unavailable anyway, so an aborted switchover is retried immediately.
+   */
   readonly isUrgent: boolean;
-  /** Whoever takes over needs the room that the primary lacks. */
+  /** The primary's volume is full, so the target must have enough disk space. */
   readonly isForRoom: boolean;
 }
 
-/** Why the primary should not stay primary, whoever takes over; null when it should. */
+/** Why the primary should hand over to any eligible standby; null if it should stay primary. */
 function reliefOf({ primary, swarm, state }: View): Relief | null {
   if (primary === null) return null;
   const { name, nodeId, report } = primary;
@@ -106,7 +109,9 @@ function reliefOf({ primary, swarm, state }: View): Relief | null {
   return { reason: reasonOfTurn(state), cause: 'turn', isUrgent: false, isForRoom };
 }
 
-/** Whoever can take over at once from a primary that should not stay primary. */
+/**
+ * If the primary should hand over, a switchover to the eligible standby with the highest priority.
+ */
 function relieved(view: View): Request | null {
   const { primary } = view;
   const relief = reliefOf(view);
@@ -134,7 +139,7 @@ function obstacleOf(view: View, target: ServerView): Obstacle | null {
   return switchoverObstacle(view, target);
 }
 
-/** How the spec and the primary come to agree again. */
+/** A message suffix that explains how the declared and the actual primary will be reconciled. */
 function divergenceEnds({ declared, to }: Override, { spec, situation }: View): string {
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {

@@ -1,4 +1,4 @@
-/** Restore tests by schedule: as with backups, one drill makes up for all that were missed. */
+/** Rules for scheduled restore drills. As with backups, one run replaces all missed runs. */
 import { nextDue } from '../backup/schedule';
 import { TEST_TARGET } from '../restore/trial';
 import { type View } from '../situation';

@@ -1,4 +1,4 @@
-/** A restore in place: see `core/restore/task.ts` for its course. */
+/** Rules for an in-place restore. Its phases are described in `core/restore/task.ts`. */
 import { contractOfNewPrimary } from '../failover/contract';
 import { describeTarget } from '../restore/target';
 import {
@@ -22,13 +22,16 @@ interface Trial extends Found {
   readonly order: RestoreWish;
 }
 
-/** Undone although its server is silent: somebody else may take over with what it had. */
+/**
+ * An undo completes without the server after it has been unreachable for this long, so that a
+ * standby can take over with the original data.
+ */
 const SILENCE_MAX_MS = 15_000;
 
 function underWay(view: View): Found | null {
   const { restore: task } = view.state;
   const server = view.servers.find(({ name }) => name === task?.server);
-  // A wish of another primary's data is dropped with that primary.
+  // A restore applies only to the primary for which it was requested.
   const isOfPrimary = task?.server === view.state.primary;
   return task === null || server === undefined || !isOfPrimary ? null : { task, server };
 }
@@ -42,7 +45,7 @@ function prospect(view: View): (Trial & { readonly prospect: RestoreProspect }) 
     : { ...found, order, prospect };
 }
 
-/** The copy that is in the place of the data, as long as nothing is decided. */
+/** The restore whose copy currently replaces the data, if its decision equals `decision`. */
 function trial(view: View, decision: RestoreTask['decision']): Trial | null {
   const found = underWay(view);
   const order = found?.task.current ?? null;
@@ -51,7 +54,7 @@ function trial(view: View, decision: RestoreTask['decision']): Trial | null {
     : { ...found, order };
 }
 
-/** It has understood that the copy is not wanted any more, or is the data now, and says none is left. */
+/** Whether the server has processed the accept or undo, and reports no separate restored copy. */
 const hasLeft = ({ server: { report } }: Found): boolean =>
   report?.obeys?.task === 'primary' && report.restored === null;
 

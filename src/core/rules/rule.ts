@@ -1,6 +1,7 @@
 /**
- * A rule is one row of the decision table: when something is found, it says why, and what to do.
- * A rule without steps waits: what it waits for is shown, and the rules after it may still act.
+ * A rule is one row of the decision table. When it matches, it returns an explanation and the steps
+ * to take. A rule without steps is waiting: its explanation is reported, and later rules may still
+ * act unless it blocks them.
  */
 import { type View } from '../situation';
 import { type ClusterState } from '../state';
@@ -28,21 +29,21 @@ export type Section =
   | 'request';
 
 export interface Rule {
-  /** Stable and unique: in logs, events, status and the documentation. */
+  /** A stable, unique id that appears in logs, events, the status and the documentation. */
   readonly id: string;
   readonly section: Section;
-  /** What the rule is for, in one sentence; the documentation is made of it. */
+  /** A one-sentence description, from which the rule reference is generated. */
   readonly about: string;
   readonly raisesCondition: boolean;
-  /** Its outcome, or null when it does not match. */
+  /** Returns null if the rule does not match. */
   readonly evaluate: (view: View) => Outcome | null;
 }
 
 export interface Outcome {
   readonly because: string;
-  /** Empty: nothing can be done but wait. */
+  /** Empty if the rule is waiting. */
   readonly steps: readonly Step[];
-  /** No rule after this one may act while it waits. */
+  /** Prevents later rules from acting while this one waits. */
   readonly blocks: boolean;
   /** The condition that is raised while the rule matches. */
   readonly condition: ConditionRaised | null;
@@ -50,7 +51,7 @@ export interface Outcome {
 
 export interface ConditionRaised {
   readonly type: ConditionType;
-  /** Stable word in CamelCase. */
+  /** A stable CamelCase identifier. */
   readonly reason: string;
 }
 
@@ -81,7 +82,9 @@ interface Definition<Found> {
   readonly id: string;
   readonly section: Section;
   readonly about: string;
-  /** What the rule is about, when it applies. */
+  /**
+   * Returns the match that is passed to the other callbacks, or null if the rule does not apply.
+   */
   readonly when: (view: View) => Found | null;
   readonly because: (found: Found, view: View) => string;
   readonly steps?: (found: Found, view: View) => readonly (Step | NextRecord)[];
@@ -111,13 +114,13 @@ export function rule<Found>(definition: Definition<Found>): Rule {
   };
 }
 
-/** The cluster's record as the rule wants it; the event that goes with it gets the rule's id. */
+/** A state record that a rule wants to write. An event with the rule's id is added to it. */
 export interface NextRecord {
   readonly kind: 'next-record';
   readonly next: ClusterState;
-  /** What the step does, in a clause. */
+  /** A short description of the step. */
   readonly summary: string;
-  /** What has happened, for the cluster's history. */
+  /** The event message for the cluster history. */
   readonly message: string;
 }
 
@@ -134,7 +137,7 @@ function recordStep(id: string, { next, summary, message }: NextRecord, view: Vi
     message,
     generation: record.generation,
     appliedBy: sourceText(record.source),
-    // The store is small: what was seen is kept where it decides who accepts writes.
+    // Record size is limited, so evidence is kept only for the steps of a role change.
     ...(next.change === view.state.change ? {} : { evidence: evidenceOf(view) }),
   };
   return { kind: 'record', summary, next: withEvent(next, event) };

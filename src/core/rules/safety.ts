@@ -1,4 +1,4 @@
-/** What must be known before anything is done. */
+/** Rules that check the preconditions for acting on a cluster. */
 import { isRestoring } from '../restore/task';
 import { unlistedPrimary, type ServerView } from '../situation';
 import { type ChangePhase, type RoleChange } from '../state';

@@ -1,6 +1,6 @@
 /**
- * Backups by schedule. What the record says of a schedule is when it is due next: so a moment at
- * which nobody could decide is not lost, and however many were missed, one backup makes up for them.
+ * Rules for scheduled backups. The state record holds each schedule's next due time, so a run is
+ * not skipped if no operator was leading at that time. One backup replaces all missed runs.
  */
 import { dueBy, nextDue, type Due } from '../backup/schedule';
 import { type View } from '../situation';
@@ -15,7 +15,7 @@ type Schedules = ClusterState['schedules'];
 interface DueSchedule {
   readonly spec: ScheduleSpec;
   readonly followed: ScheduleState;
-  /** Since when it waits. */
+  /** When the schedule became due. */
   readonly since: string;
 }
 
@@ -79,7 +79,7 @@ export const scheduleRules: readonly Rule[] = [
   }),
 ];
 
-/** Those that are due, in the spec's order. */
+/** The schedules that are due, in spec order. */
 function dueIn({ spec, state, situation }: View): readonly DueSchedule[] {
   const nowMs = Date.parse(situation.now);
   return spec.backup.schedules.flatMap((each) => {

@@ -1,4 +1,4 @@
-/** The servers of a running cluster: their volumes, and whether their PostgreSQL does its job. */
+/** Rules that check the volumes and PostgreSQL health of a running cluster's servers. */
 import { followedBy, followingOf } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
 import { type VolumeTag } from '../protocol';

@@ -1,4 +1,4 @@
-/** The data of all servers has gone over to the new primary's folder. */
+/** Records that the data on shared storage has been copied to the new primary's folder. */
 import { fillingId, hasTaken, holderOf } from '../shared-storage/shared-storage';
 import { recorded, rule, type Rule } from './rule';
 import { sharedDataMoved } from '../transitions/roles';

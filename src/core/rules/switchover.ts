@@ -1,12 +1,12 @@
 /**
- * A planned change of primary, aimed at the shortest write gap. Its phase is in the record, so an
- * operator that takes over half-way finds here what comes next:
+ * Rules for a switchover, a planned change of primary with minimal write downtime. The phase is
+ * stored in the state record, so a new leading operator can resume at any point:
  *
  *   checkpointing → stopping → promoting → done
- *         └──────────┴─→ given up: the old primary is primary as before, nothing is lost
+ *         └──────────┴─→ aborted: the old primary keeps its role and no data is lost
  *
- * Until `promoting` is written the old primary is the only one that may run as primary; from then
- * on the new one is. There is no moment in which the record allows two.
+ * Only the old primary may accept writes until `promoting` is recorded, and only the new one
+ * afterwards. The state record never permits two primaries.
  */
 import { isDelayed } from '../replication/delayed';
 import { copiesAwaited, withoutSlots } from '../replication/subscribers';
@@ -18,12 +18,12 @@ import { inFlight, newPrimary, stopAnswer, type InFlight } from './promotion';
 import { switchoverObstacle } from '../failover/switchover-obstacle';
 import { recorded, rule, type Rule } from './rule';
 
-/** Behind by no more than this, the target catches up within a few milliseconds of the stop. */
+/** With at most this lag, the target catches up within milliseconds of the primary's shutdown. */
 export const GATE_LAG_BYTES_MAX = 1024 * 1024;
-/** A CHECKPOINT of a busy server takes its time; writes go on meanwhile. */
+/** A CHECKPOINT can be slow on a busy server, but writes continue while it runs. */
 export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 
-/** Where the old primary's WAL ends, once it has stopped in order. */
+/** The old primary's end of WAL after a clean shutdown; otherwise null. */
 function endOfWal({ from, change }: InFlight): Lsn | null {
   const control = stopAnswer(from, change)?.control;
   return control?.clusterState === 'shut down' ? control.endLsn : null;
@@ -32,14 +32,17 @@ function endOfWal({ from, change }: InFlight): Lsn | null {
 function hasAll(server: ServerView | null, lsn: Lsn, view: View): boolean {
   if (isShared(view)) return server !== null && whyNotReady(server, view) === null;
   const standby = server?.asStandby;
-  // What is received only is not enough: a replay that stands still would hold up the promotion for ever.
+  // Receiving the WAL is not enough, because blocked replay would stall the promotion indefinitely.
   return standby !== null && standby !== undefined && compareLsn(standby.replayedLsn, lsn) >= 0;
 }
 
-/** The spec has changed in the midst: who is delayed on purpose does not take over. */
+/**
+ * Whether a spec change during the switchover made the target a delayed standby, which must not be
+ * promoted.
+ */
 const isLateByNow = ({ to }: InFlight): boolean => to !== null && isDelayed(to.spec);
 
-/** Why a stopped old primary must come back instead of the target being promoted. */
+/** Why the switchover must be aborted and the old primary restarted; null if it can continue. */
 function stopFailure(found: InFlight, view: View): string | null {
   const { from, to, phaseAgeMs } = found;
   const stopped = stopAnswer(from, found.change);
@@ -159,7 +162,10 @@ export const switchoverRules: readonly Rule[] = [
   }),
 ];
 
-/** Nothing is lost by waiting while writes go on, and many an obstacle is only passing. */
+/**
+ * Aborts only after a timeout, because writes continue in this phase and many obstacles are
+ * transient.
+ */
 function obstacleBeforeStop(found: InFlight, view: View): string | null {
   const { change, from, to, phaseAgeMs } = found;
   if (phaseAgeMs > CHECKPOINT_TIMEOUT_MS) {

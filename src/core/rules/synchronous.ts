@@ -1,6 +1,7 @@
 /**
- * Synchronous replication follows the spec and the standbys that stream. What may be done when is
- * in `sync.ts`; here are the reasons to do it, and what people are told meanwhile.
+ * Rules that adapt the synchronous set to the spec and the streaming standbys.
+ * `replication/sync.ts` defines the safe order of steps; these rules trigger the steps and report
+ * progress.
  */
 import { followedNext } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
@@ -19,19 +20,23 @@ import { countable, candidateOf } from '../replication/sync-candidates';
 
 const notSynchronous = (reason: string): ConditionRaised => ({ type: 'Synchronous', reason });
 
-/** The primary's fresh word, when it is primary of this term and nobody else is to be. */
+/**
+ * The primary's fresh report, if it is acting as this term's primary and no role change is in
+ * progress.
+ */
 function reportOf({ state, primary }: View): PrimaryReport | null {
   const obeys = primary?.report?.obeys;
   const isObeying = obeys?.term === state.term && obeys.task === 'primary';
   return state.change === null && isObeying ? (primary?.asPrimary ?? null) : null;
 }
 
-/** null while nothing is known that a step could be decided on. */
+/** Returns null if there is no usable report from the primary. */
 function stepOf(view: View): SyncStep | null {
   const report = reportOf(view);
   if (report === null) return null;
   const { sync, primary } = view.state;
-  // Who is to follow another standby confirms nothing then; until it is in no set it follows the primary.
+  // Exclude standbys that are about to cascade, since they will stop acknowledging commits. They
+  // stream from the primary until they have left both sets.
   const candidates = countable(view, primary)
     .filter((server) => followedNext(view, server).server === primary)
     .map((server) => candidateOf(server, view, report));
@@ -47,7 +52,7 @@ function nextOf(view: View, kind: 'change' | 'barrier' | 'guarantee'): SyncState
   return step?.kind === kind && 'next' in step ? step.next : null;
 }
 
-/** The members of the set that a commit waits for which the primary does not see streaming. */
+/** The members of the wanted set that the primary does not report as streaming. */
 function absentees(view: View, report: PrimaryReport): readonly string[] {
   const streaming = report.standbys.filter(({ state }) => state === 'streaming');
   return (view.state.sync.wanted?.names ?? []).filter(
@@ -78,7 +83,7 @@ export const synchronousRules: readonly Rule[] = [
     when: (view) => nextOf(view, 'barrier'),
     because: ({ wanted, barrier }) =>
       `a commit waits for ${describeSet(wanted)} now; what came before ends at ${barrier ?? ''}`,
-    // No event: it is over within a moment, and the next one tells the outcome.
+    // No event is recorded, because this step is brief and the next event reports the outcome.
     steps: (next, view) => [
       {
         kind: 'record',

@@ -1,4 +1,4 @@
-/** Restores on copies: drills and previews that were asked for, and how the last drill ended. */
+/** Rules that run restore drills and previews, and report the result of the last drill. */
 import { nextBackupId } from '../backup/names';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn } from '../postgres/lsn';
@@ -112,8 +112,9 @@ export const trialRules: readonly Rule[] = [
 ];
 
 /**
- * One that leads to the point: a server whose volumes were lost has none for a while, and then only
- * younger ones. A dump brings no data directory back.
+ * Whether the server has a physical backup that precedes the recovery target. A server that lost
+ * its volumes has no backups at first, and then only newer ones. A dump cannot restore a data
+ * directory.
  */
 const hasBackup = ({ report }: ServerView, { backup, target }: TrialTask['request']): boolean =>
   (report?.backups ?? []).some(
@@ -124,7 +125,7 @@ const hasBackup = ({ report }: ServerView, { backup, target }: TrialTask['reques
 const knowsRemote = ({ report }: ServerView): boolean =>
   (report?.protocol ?? 1) >= PROTOCOL_OF_REMOTE_TRIALS;
 
-/** Where that is not known beforehand, it is taken to be. */
+/** Whether the backup ends before the recovery target. Assumed true if not known in advance. */
 function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boolean {
   if (point.kind === 'time') return Date.parse(stoppedAt) <= Date.parse(point.time);
   return point.kind !== 'lsn' || wal === null || compareLsn(wal.stopLsn, point.lsn) <= 0;
@@ -143,7 +144,7 @@ function outcomeOf(view: View, begun: Begun): TrialOutcome | null {
   return order.kind === 'preview' && isOver(view, begun, work) ? outcome : null;
 }
 
-/** It is kept from when it could be looked at; one of which nobody hears anything, for as long. */
+/** A preview expires `PREVIEW_KEPT_MS` after it became ready or after its server last reported. */
 function isOver(view: View, { server, at }: Begun, work: TrialWork | null): boolean {
   const { situation, servers, nowMs } = view;
   if (work?.state === 'ready') {
@@ -164,7 +165,7 @@ function wordsFrom(view: View): string {
   return (begun === null ? null : workOf(view, begun))?.words ?? 'it has not begun yet';
 }
 
-/** Another id each time: what is said of an earlier attempt is not about this one. */
+/** Each attempt gets a new id, so that reports about an earlier attempt are not applied to it. */
 function orderFor(view: View, { request }: TrialTask): TrialOrder {
   const { kind, target, backup, isRemote } = request;
   const { now } = view.situation;
