@@ -1,16 +1,17 @@
 /**
- * Since when each standby has not got to where the primary's archive ended then, as one leader sees
- * it. Whoever gets there is given the present end as the next goal, so that one that keeps up has
- * never had its goal for long, however much is archived, and one that is stuck has it ever longer.
+ * Tracks how long each standby takes to replay the primary's archived WAL. A standby's goal is the
+ * LSN at which the archive ended when the goal was set. When it reaches the goal, the current end
+ * becomes the next one. The age of the goal thus stays low for a standby that keeps up, regardless
+ * of WAL volume, and grows for one that is stuck.
  */
 import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
 import { type Report } from '../protocol';
 import { without } from './streams';
 
 export interface ArchiveGoals {
-  /** By server; absent while nothing is expected of it. */
+  /** Keyed by server; no entry if the server has no goal. */
   readonly goals: Readonly<Record<string, { readonly lsn: Lsn; readonly sinceMs: number }>>;
-  /** Server and timeline. */
+  /** The primary's name and timeline. */
   readonly primary: string | null;
   readonly archivedLsn: Lsn | null;
 }
@@ -36,7 +37,10 @@ export function goalsReported(before: ArchiveGoals, report: Report, nowMs: numbe
   return { ...before, goals: { ...before.goals, [server]: next } };
 }
 
-/** What a former primary has archived may be no part of what goes on now. */
+/**
+ * Resets the goals when the primary changes, because WAL archived by the old primary may not be in
+ * the new timeline history.
+ */
 function archived(
   before: ArchiveGoals,
   primary: string,

@@ -1,33 +1,34 @@
 /**
- * Containers that are at work although Swarm calls them ended. One that has really ended has hung up
- * since it was last heard, or is silent from then on; one that is heard of later proves Swarm mistaken,
- * and what that says of it is worth nothing any more, also when it falls silent.
+ * Detects containers that are still running although Swarm reports that they exited. A container
+ * that really exited has disconnected since its last report, or sends nothing more. Any later
+ * activity proves Swarm wrong, and its status for that container is then ignored, even if the
+ * container stops reporting.
  */
 import { type Observation } from '../observation';
 import { HEARTBEAT_MS } from '../protocol';
 import { hasEnded } from '../swarm/tasks';
 
-/** Of one that has ended, a connection may seem to be open for so long. */
+/** How long a connection can appear open after its container has exited. */
 const SEEMS_OPEN_MS = 300;
-/** Who has not hung up would have been heard by then. */
+/** A running instance manager that has not disconnected would report within this time. */
 const SILENT_MS = HEARTBEAT_MS + 500;
 
-/** What is known of an instance manager's connections, by boot id. */
+/** The connection state of the instance managers, by boot id. */
 export interface Contacts {
-  /** They hold a question open. */
+  /** The instance managers that have an open watch request. */
   readonly connected: readonly string[];
-  /** When each of them last broke one off. */
+  /** When each instance manager last dropped a watch request. */
   readonly hungUpAtMs: Readonly<Record<string, number>>;
 }
 
-/** By Swarm's task. */
+/** Keyed by Swarm task id. */
 export type Endings = Readonly<
   Record<string, { readonly endedAtMs: number; readonly isMistaken: boolean }>
 >;
 
 type Seen = Pick<Observation, 'reports' | 'swarm'>;
 
-/** What Swarm says of this container, and whether it is wrong, by all that is known now. */
+/** Records when Swarm reported this container's exit, and whether later activity contradicts it. */
 export function endingSeen(
   before: Endings,
   taskId: string,
@@ -48,7 +49,7 @@ export function endingSeen(
   return { ...before, [taskId]: { ...known, isMistaken } };
 }
 
-/** Whether it is at work, whatever Swarm says. */
+/** Whether the container must be assumed to be running, regardless of its status in Swarm. */
 export function isAtWork(
   endings: Endings,
   taskId: string,
@@ -73,7 +74,7 @@ const holderOf = (taskId: string, { reports }: Seen): Seen['reports'][string] | 
 const ownSign = (taskId: string, seen: Seen): number =>
   holderOf(taskId, seen)?.seenAtMs ?? -Infinity;
 
-/** The last word of a standby that streams from it. */
+/** The time of the latest report from a standby that streams from this container. */
 function streamSign(taskId: string, seen: Seen): number {
   const own = holderOf(taskId, seen)?.report.server;
   const fed = Object.values(seen.reports).filter(({ report: { postgres } }) => {

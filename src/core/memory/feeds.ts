@@ -1,14 +1,14 @@
-/** From whom each standby takes its WAL, and whether anything comes, as one leader hears it from them. */
+/** Tracks each standby's upstream and streaming state, from the standby's own reports. */
 import { type Report } from '../protocol';
 import { without } from './streams';
 
 export interface Feed {
-  /** The standby that it follows; null: the primary. */
+  /** The upstream standby; null if the upstream is the primary. */
   readonly from: string | null;
   readonly isStreaming: boolean;
-  /** Both are so since then. */
+  /** When `from` or `isStreaming` last changed. */
   readonly sinceMs: number;
-  /** The last upstream from which nothing came when it was left, and how often in a row. */
+  /** The last upstream that was abandoned for sending no WAL, and its consecutive failures. */
   readonly failure?: {
     readonly upstream: string;
     readonly times: number;
@@ -16,19 +16,20 @@ export interface Feed {
   };
 }
 
-/** By server; of one that does not run as a standby nothing is known. */
+/** Keyed by server. Only servers that run as standbys have an entry. */
 export type Feeds = Readonly<Record<string, Feed>>;
 
-/** A standby and its upstream find each other again within this time, or not by themselves. */
+/** A standby that has not reconnected within this time is not expected to recover unaided. */
 export const BROKEN_MS = 10_000;
-/** A failure that is longer ago has nothing to do with the next one. */
+/** The failure count restarts after this long without a failure. */
 const FORGOTTEN_AFTER_MS = 2 * 3_600_000;
 
 export function feedsReported(before: Feeds, report: Report, nowMs: number): Feeds {
   const { server, postgres, follows = null, problem } = report;
   if (postgres.state !== 'standby') return without(before, server);
   const known = before[server];
-  // PostgreSQL calls it streaming also while the upstream refuses it again and again: then it has a problem.
+  // PostgreSQL can show `streaming` while the upstream repeatedly rejects the standby. The report
+  // contains a problem in that case.
   const isStreaming = postgres.receiver?.status === 'streaming' && problem === null;
   if (known?.from === follows && known.isStreaming === isStreaming) return before;
   const feed = { from: follows, isStreaming, sinceMs: nowMs, ...failureOf(known, follows, nowMs) };

@@ -1,13 +1,16 @@
 /**
- * The leases that the primary of this term may hold, by its grantor's clock. What an earlier leader
- * granted is not known, but how long it can last.
+ * The leases that the current term's primary may hold, on the leading operator's clock. For leases
+ * granted by a previous leader, only the maximum duration is known.
  */
 import { type Grant } from '../observation';
 
-/** By holder; of each the last to end. */
+/** The latest-expiring lease of each holder. */
 export type Leases = readonly Grant[];
 
-/** A term begins, or is taken over: for so long somebody may hold a lease that is not in here. */
+/**
+ * At the start of a term or after an operator takeover, assumes that an unknown container holds a
+ * lease for `forMs`.
+ */
 export const unknownLeases = (forMs: number, nowMs: number): Leases => [
   { taskId: null, endsAtMs: nowMs + forMs },
 ];
@@ -16,8 +19,8 @@ export interface GrantedLease {
   readonly taskId: string | null;
   readonly leaseMs: number;
   /**
-   * PostgreSQL runs as primary in this container. It has the lock on the data volume, so that every
-   * container before it has ended, and a lease that is not known can only be its own.
+   * PostgreSQL runs as primary in this container. The container holds the data volume lock, so all
+   * earlier containers have exited and any unknown lease must be its own.
    */
   readonly isPrimary: boolean;
 }

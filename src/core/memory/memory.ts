@@ -1,6 +1,6 @@
 /**
- * What one leader remembers of a cluster. All of it is plain data, and only `observe` makes it: the
- * same events at the same times give the same memory, and so the same decisions.
+ * The leading operator's in-memory knowledge of a cluster. It is plain data, updated only by
+ * `observe`, so the same events at the same times produce the same memory and the same decisions.
  */
 import { type Grant, type Observation, type SwarmSeen, type UpdateMade } from '../observation';
 import { type Report } from '../protocol';
@@ -17,19 +17,19 @@ import { NO_VOLUMES, volumesRead, volumesRemoved, type Volumes } from './volumes
 import { gapBegun, gapReported, NO_GAP, type WriteGap } from './write-gap';
 
 export interface Memory {
-  /** On the leader's monotonic clock, as all times here. */
+  /** Like all times in this structure, on the leading operator's monotonic clock. */
   readonly leadingSinceMs: number;
-  /** null until it has taken the cluster over; then the term of the primary whose leases are counted. */
+  /** The term whose leases are tracked; null until this operator has taken over the cluster. */
   readonly term: number | null;
   readonly record: SpecRecord | null;
   readonly state: ClusterState | null;
-  /** The change of role that is under way, in its present phase. */
+  /** The current phase of the role change in progress. */
   readonly phase: { readonly id: string; readonly sinceMs: number } | null;
   readonly swarm: SwarmSeen | null;
   readonly reports: Reports;
   readonly gap: WriteGap;
   readonly streams: Streams;
-  /** Absent: kept by an earlier version. */
+  /** Absent in recordings from earlier versions. */
   readonly feeds?: Feeds;
   readonly archive: ArchiveGoals;
   readonly leases: Leases;
@@ -58,7 +58,7 @@ export const emptyMemory = (nowMs: number): Memory => ({
   volumes: NO_VOLUMES,
 });
 
-/** The same memory when the event says nothing new. */
+/** Applies an event. Returns the same object if the event is a duplicate or outdated report. */
 export function observe(memory: Memory, event: MemoryEvent, nowMs: number): Memory {
   const after = told(memory, event, nowMs);
   return after === memory ? memory : withEndings(after, nowMs);
@@ -123,7 +123,7 @@ function recordsRead(memory: Memory, nowMs: number): Memory {
   };
 }
 
-/** A new primary has had no lease yet; it is given the time to come for its first one. */
+/** A new primary has no lease yet. Assuming one gives it time to request its first. */
 function newTerm({ term, state }: Memory, nowMs: number): Partial<Pick<Memory, 'term' | 'leases'>> {
   if (term === null || state === null || state.term === term) return {};
   return { term: state.term, leases: unknownLeases(state.contract?.ttlMs ?? 0, nowMs) };
@@ -144,7 +144,7 @@ function withEndings(memory: Memory, nowMs: number): Memory {
   return endings === memory.endings ? memory : { ...memory, endings };
 }
 
-/** What `decide` may look at: of all that is remembered, how it is at this moment. */
+/** Derives the current observation, which is the part of the memory that `decide` may use. */
 export function observationOf(memory: Memory, nowMs: number): Observation {
   const { gap, archive, volumes } = memory;
   return {
@@ -174,6 +174,6 @@ const grantsOf = (memory: Memory, nowMs: number): readonly Grant[] =>
     return isAlive ? { ...grant, isConnected: true } : grant;
   });
 
-/** When the last lease is over. */
+/** When the last lease expires. */
 export const leasesEndAtMs = ({ leases }: Memory): number =>
   Math.max(-Infinity, ...leases.map(({ endsAtMs }) => endsAtMs));

@@ -1,10 +1,13 @@
-/** A leader's events and decisions, as they are kept: replayed, they must lead to the same decisions. */
+/**
+ * A recording of the leading operator's events and decisions. Replaying the events must produce the
+ * same decisions.
+ */
 import { decide } from '../decide';
 import { type Situation } from '../situation';
 import { type MemoryEvent } from './events';
 import { observationOf, observe, type Memory } from './memory';
 
-/** What a decision rests on besides the memory. */
+/** The inputs of a decision other than the memory. */
 export type DecidedFrom = Pick<
   Situation,
   'now' | 'newUid' | 'leaderEpoch' | 'image' | 'fingerprints'
@@ -24,7 +27,7 @@ export interface NotedDecision {
 }
 
 export interface Recording {
-  /** Raised when an older program could not replay it. */
+  /** Incremented when an earlier version could not replay the recording. */
   readonly format: 1;
   readonly from: Memory;
   readonly entries: readonly (NotedEvent | NotedDecision)[];
@@ -32,7 +35,7 @@ export interface Recording {
 
 export interface Replayed {
   readonly noted: NotedDecision;
-  /** What is decided today. */
+  /** The rule that decided during the replay. */
   readonly rule: string;
   readonly because: string;
   readonly steps: number;

@@ -1,21 +1,24 @@
-/** The newest report of each instance, and which of them are news. */
+/** Keeps each instance manager's latest report and detects significant changes. */
 import { type SeenReport } from '../observation';
 import { type Report } from '../protocol';
 
 export interface Reports {
-  /** By server. */
+  /** Keyed by server. */
   readonly newest: Readonly<Record<string, SeenReport>>;
-  /** The newest sequence number of each start of an instance manager, by server and boot id. */
+  /** The highest sequence number received, keyed by server and boot id. */
   readonly sequences: Readonly<Record<string, number>>;
-  /** What of the newest does not move all the time: comparing every report is dear enough. */
+  /**
+   * Each latest report, serialised without its volatile fields. Cached because comparing every
+   * report is expensive.
+   */
   readonly settled: Readonly<Record<string, string>>;
-  /** So many reports had more to say than positions. */
+  /** The number of reports that changed more than volatile fields. */
   readonly news: number;
 }
 
 export const NO_REPORTS: Reports = { newest: {}, sequences: {}, settled: {}, news: 0 };
 
-/** The same book when the report is played again, or was overtaken. */
+/** Returns `before` unchanged for a duplicate or out-of-order report. */
 export function withReport(before: Reports, report: Report, seenAtMs: number): Reports {
   const book = withSequence(before, report);
   if (book === before) return before;
@@ -31,8 +34,9 @@ export function withReport(before: Reports, report: Report, seenAtMs: number): R
 }
 
 /**
- * Which of two starts is the later one nobody can tell from one report: one that was long on its way is
- * taken for the newest until the other, which goes on, is heard again.
+ * Sequence numbers are tracked per boot, because a report does not reveal which of two boots is
+ * later. A delayed report from an old boot counts as the latest until the running instance manager
+ * reports again.
  */
 export function withSequence(before: Reports, { server, bootId, sequence }: Report): Reports {
   const start = `${server} ${bootId}`;
@@ -55,7 +59,10 @@ const MOVING: readonly string[] = [
   'replayDelayMs',
 ];
 
-/** Positions of a steady cluster move all the time, and so do what is free, left, and archived. */
+/**
+ * Omits fields that change constantly in a steady cluster, such as LSNs, free space, timers and
+ * archiving progress.
+ */
 function withoutPositions(report: Report): string {
   return JSON.stringify({ ...report, sequence: 0 }, (name, value: unknown) =>
     name.toLowerCase().endsWith('lsn') || name.endsWith('AgeMs') || MOVING.includes(name)

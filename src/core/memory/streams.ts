@@ -1,10 +1,13 @@
-/** Since when each standby streams without a break, as one leader sees it. */
+/** Tracks since when each standby has been streaming without interruption. */
 import { type Report } from '../protocol';
 
-/** By server. */
+/** Keyed by server. */
 export type Streams = Readonly<Record<string, number>>;
 
-/** A report of the primary says who streams; a standby's own says when it does not. */
+/**
+ * The primary's report lists the streaming standbys. A server's own report removes its entry if it
+ * is not running.
+ */
 export function streamsReported(
   before: Streams,
   { server, postgres }: Report,

@@ -1,11 +1,14 @@
-/** Whose data is gone: by a person's word, and when one leader has read that, or by its own hand. */
+/**
+ * Tracks when the leading operator learned that a user declared a server's data lost, and which
+ * volumes the operator has removed itself.
+ */
 import { type ClusterState } from '../state';
 
 export interface Volumes {
-  /** Servers of which the record says that they have data. */
+  /** The servers that have a volume in the state record. */
   readonly known: readonly string[];
   readonly forgottenAtMs: Readonly<Record<string, number>>;
-  /** While the cluster is being deleted. */
+  /** The servers whose volumes were removed during cluster deletion. */
   readonly removed: readonly string[];
 }
 

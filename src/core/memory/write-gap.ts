@@ -1,7 +1,7 @@
 /**
- * The write gap of a change of role as one leader sees it, on its own clock: until the new primary reports that
- * it accepts writes, and the standbys for which its commits wait follow it; from the moment in which the old one was told to stop or, in a
- * failover, from when it was last heard to accept writes.
+ * Measures the write downtime of a role change on the leading operator's clock. It starts when the
+ * old primary is told to stop or, in a failover, when it last reported accepting writes. It ends
+ * when the new primary accepts writes and its synchronous standbys stream from it.
  */
 import { REPORT_AGE_MAX_MS, type Report } from '../protocol';
 import { type Observation } from '../observation';
@@ -10,16 +10,16 @@ import { type ClusterState } from '../state';
 
 export interface WriteGap {
   readonly stoppedAtMs: number | null;
-  /** Until the new primary accepted writes; null while that has not been seen from the stop on. */
+  /** Time until the new primary accepted writes; null unless both start and end were observed. */
   readonly measuredMs: number | null;
-  /** Until it answered commits. */
+  /** Time until the new primary could acknowledge commits. */
   readonly answeredMs: number | null;
-  /** When the primary of this term was last heard to accept writes; null: not yet. */
+  /** When this term's primary last reported accepting writes; null if it has not yet. */
   readonly acceptedAtMs: number | null;
-  /** The same of the term before. */
+  /** The last `acceptedAtMs` of an earlier term. */
   readonly lostAtMs: number | null;
   readonly term: number | null;
-  /** Since when the primary says without a break that it has its task; null: it does not. */
+  /** The period in which the primary has continuously reported the `primary` task, or null. */
   readonly obeying: {
     readonly bootId: string;
     readonly sinceMs: number;
@@ -39,13 +39,13 @@ export const NO_GAP: WriteGap = {
 
 const UNKNOWN = { measuredMs: null, answeredMs: null };
 
-/** Told again with every report: the gap began with the first time. */
+/** The stop order is repeated in response to every report. Downtime starts with the first one. */
 export const gapBegun = (gap: WriteGap, nowMs: number): WriteGap =>
   gap.stoppedAtMs === null ? { ...gap, stoppedAtMs: nowMs, ...UNKNOWN } : gap;
 
 interface Seen {
   readonly state: ClusterState | null;
-  /** With this one. */
+  /** Includes the report being processed. */
   readonly reports: Observation['reports'];
 }
 
@@ -72,11 +72,11 @@ export function gapReported(
 interface OpenChange {
   readonly kind: string;
   readonly to: string | null;
-  /** The new primary is, and its term has begun. */
+  /** The new primary is recorded and its term has begun. */
   readonly isNamed: boolean;
 }
 
-/** The change that is under way, or whose primary answers no commits yet. */
+/** The role change in progress, or the last one if its primary cannot acknowledge commits yet. */
 function openChange({ change, lastChange }: ClusterState): OpenChange | null {
   if (change !== null) return { ...change, isNamed: change.phase === 'promoting' };
   return lastChange?.areCommitsWaiting === true ? { ...lastChange, isNamed: true } : null;
