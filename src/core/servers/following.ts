@@ -3,6 +3,6 @@ import { isFed } from '../replication/cascade';
 import { isKeepingUp, isDelayed } from '../replication/delayed';
 import { type ServerView, type View } from '../situation';
 
-/** It does what is asked of it: one that is delayed on purpose need not stream. */
+/** A delayed standby need not stream; it only has to keep up with the archive. */
 export const isFollowing = (server: ServerView, view: View): boolean =>
   isDelayed(server.spec) ? isKeepingUp(server, view) : isFed(server, view);

@@ -3,11 +3,11 @@ import { PROTOCOL_OF_KEYS } from '../protocol';
 import { type View } from '../situation';
 import { isBeingReplaced, isDrifted } from '../swarm/drift';
 
-/** The next keys are there, and are not used yet. */
+/** Whether the next keys exist but are not in use yet. */
 export const isToBeUsed = ({ state, situation: { fingerprints } }: View): boolean =>
   fingerprints?.next !== undefined && state.key !== fingerprints.next;
 
-/** Why not every server has what the spec and the operators want it to have; null: all have it. */
+/** Why the servers' services are not all up to date; null if they are. */
 export function missingAnywhere(view: View): string | null {
   const { servers, swarm, state } = view;
   if (swarm === null) return 'Swarm has not been seen yet';
@@ -18,7 +18,7 @@ export function missingAnywhere(view: View): string | null {
   return late === undefined ? null : `${late.name} is still to be updated`;
 }
 
-/** Why the next keys cannot be used yet; null: they can, or there are none. */
+/** Why the next keys cannot be used yet; null if they can or no switch is pending. */
 export function keyObstacle(view: View): string | null {
   if (!isToBeUsed(view)) return null;
   const { spec, state, primary, servers } = view;

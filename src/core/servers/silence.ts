@@ -1,9 +1,9 @@
-/** Why a server does not report, in Docker's words and with the way out. */
+/** Explains why a server is not reporting, using Docker's error message and a hint. */
 import { imageOf } from '../swarm/image';
 import { isLocal, loginFor, withoutDigest } from '../swarm/image-name';
 import { isIntroduced, type ServerView, type View } from '../situation';
 
-/** In one clause: who is silent, and what Swarm says of it. */
+/** A clause that names the unresponsive server and gives its status in Swarm. */
 export function silenceOf(server: ServerView, view: View): string {
   const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
   if (server.taskError !== null) return `${server.name}${where} does not run: ${adviceFor(server)}`;
@@ -19,11 +19,11 @@ export function silenceOf(server: ServerView, view: View): string {
 
 const IMAGE_MISSING = /no such image|not found: manifest|pull access denied/i;
 
-/** Its node does not have the image, and could not fetch it. */
+/** Whether the server's node lacks the image and failed to pull it. */
 export const lacksImage = ({ taskError }: ServerView): boolean =>
   IMAGE_MISSING.test(taskError ?? '');
 
-/** Docker says no more than that there is none, also where a registry wants to know who asks. */
+/** Docker reports a missing image even if the real cause is that the registry requires a login. */
 function waysToImage({ service, nodeName }: ServerView): string {
   const image = withoutDigest(imageOf(service ?? undefined) ?? '');
   const load = `pgswarm image load ${image}`;
@@ -31,7 +31,7 @@ function waysToImage({ service, nodeName }: ServerView): string {
   return `if its registry is private: ${loginFor(image)}, then pgswarm install; without a registry: ${load}`;
 }
 
-/** Docker's words, and the way out for those that users meet. */
+/** Hints for common Docker errors. */
 const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
   [IMAGE_MISSING, waysToImage],
   [

@@ -6,13 +6,13 @@ import { type ServerView, type View } from '../situation';
 import { holderOf, isShared } from '../shared-storage/shared-storage';
 
 /**
- * Why this server's volume must not be used; null when it may. A volume that is known to have
- * held data and is empty now is the same as a foreign one: somebody has to look first.
+ * Why this server's volume must not be used; null if it may be. A volume that once held data and is
+ * now empty is refused like a foreign one, until the user has investigated.
  */
 export function volumeObstacle(server: ServerView, view: View): string | null {
   const known = view.state.volumes[server.name];
   const { volume } = server;
-  // What is there of an earlier time is outdated.
+  // On shared storage, any data outside the current holder's folder is outdated.
   const isOutdated = isShared(view) && holderOf(view.state) !== server.name;
   if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
   const where = `${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
@@ -55,7 +55,7 @@ function tagObstacle(
   return null;
 }
 
-/** Less than two WAL segments: the next one may not fit any more. */
+/** With less than two WAL segments free, the next segment may not fit. */
 const FULL_BYTES = 32 * 1024 * 1024;
 
 export const freeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>
@@ -70,6 +70,6 @@ export function isFull(server: ServerView): boolean {
 const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
 
-/** Room for more than a moment: worth moving the role for. */
+/** Whether the server has enough disk space to make a switchover to it worthwhile. */
 export const hasRoom = (server: ServerView): boolean =>
   (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isShort(server.report?.dataVolume);
