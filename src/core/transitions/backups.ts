@@ -1,4 +1,4 @@
-/** Backups, loads, schedules and trials: asked for, begun, ended. */
+/** State transitions for backups, dump loads, schedules, restore drills and previews. */
 import { type LoadRequest, type LoadResult, type LoadTask } from '../backup/load';
 import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
 import { type TrialRequest, type TrialResult, type TrialTask } from '../restore/trial';
@@ -37,13 +37,13 @@ export const loadEnded = (state: ClusterState, lastLoad: LoadResult): ClusterSta
   lastLoad,
 });
 
-/** From now on these schedules are followed, and no others. */
+/** Replaces the active backup schedules. */
 export const schedulesFollowed = (
   state: ClusterState,
   schedules: ClusterState['schedules'],
 ): ClusterState => ({ ...state, schedules });
 
-/** A schedule was due and asks for its backup. */
+/** Requests the backup of a due schedule and advances that schedule. */
 export function scheduledBackupRequested(
   state: ClusterState,
   request: BackupRequest,
@@ -53,12 +53,12 @@ export function scheduledBackupRequested(
   return { ...backupRequested(state, request), schedules };
 }
 
-/** Also where one has begun and is to begin anew. */
+/** Also used to restart a drill or preview that has already begun. */
 export function trialRequested(state: ClusterState, request: TrialRequest): ClusterState {
   return { ...state, rehearsal: { request, begun: null } };
 }
 
-/** From now on drills are made at these times; null: not by themselves. */
+/** Replaces the restore drill schedule. Null disables scheduled drills. */
 export const drillScheduleFollowed = (
   state: ClusterState,
   drillSchedule: ScheduleState | null,
@@ -77,7 +77,7 @@ export function trialEnded(state: ClusterState, result: TrialResult): ClusterSta
   return { ...state, rehearsal: null, ...last };
 }
 
-/** Nobody wants to know any more: neither a success nor a failure. */
+/** Cancels the drill or preview without recording a result. */
 export const trialCancelled = (state: ClusterState): ClusterState => ({
   ...state,
   rehearsal: null,

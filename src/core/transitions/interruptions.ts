@@ -2,10 +2,10 @@
 import { type Interruption } from '../protocol';
 import { EVENTS_MAX, type ClusterEvent, type ClusterState } from '../state';
 
-/** The same within this time is the same event. */
+/** Identical interruptions within this interval are merged into one event. */
 const TOGETHER_MS = 60 * 60_000;
 
-/** The record with these in its history. `base`: what every event says of its time and its spec. */
+/** Adds the interruptions to the history. `base` supplies each event's time, rule and spec. */
 export function interruptionsNoted(
   state: ClusterState,
   server: string,
@@ -32,7 +32,7 @@ export function interruptionsNoted(
 
 const COUNTED = / \((\d+) times since (\S+)\)$/;
 
-/** The event that stands for both; null when they are not the same. */
+/** Merges two events into one with a count; returns null if `next` does not repeat `last`. */
 function repetition(last: ClusterEvent, next: ClusterEvent): ClusterEvent | null {
   const [, times = '1', sinceAt = last.at] = COUNTED.exec(last.message) ?? [];
   const isSame = last.rule === next.rule && last.message.replace(COUNTED, '') === next.message;

@@ -1,4 +1,4 @@
-/** What people ask for with a verb, and restarts that the operator makes itself. */
+/** State transitions for maintenance commands and automatic rolling restarts. */
 import { type ArchivePause } from '../archive/pause';
 import {
   type ClusterState,
@@ -8,21 +8,21 @@ import {
   type Restart,
 } from '../state';
 
-/** A person wants another primary; null: no more. */
+/** Records a user's promotion request. Null withdraws it. */
 export function promotionRequested(
   state: ClusterState,
   request: PromotionRequest | null,
 ): ClusterState {
-  // What was given up before is tried anew: the person knows of it.
+  // An explicit request clears the retry delay of an aborted switchover.
   return { ...state, request, refusal: request === null ? state.refusal : null };
 }
 
-/** Nothing is decided any more; null: decisions go on. */
+/** Pauses the operator's decisions. Null resumes them. */
 export function pausedFor(state: ClusterState, paused: Pause | null): ClusterState {
   return { ...state, paused };
 }
 
-/** PostgreSQL on this server is kept stopped, by nobody's decision but a person's. */
+/** Keeps PostgreSQL stopped on this server. Only a user can fence a server in this way. */
 export function serverFenced(state: ClusterState, server: string): ClusterState {
   return { ...state, fenced: [...new Set([...state.fenced, server])].sort() };
 }
@@ -31,12 +31,12 @@ export function serverUnfenced(state: ClusterState, server: string): ClusterStat
   return { ...state, fenced: state.fenced.filter((name) => name !== server) };
 }
 
-/** A new request takes the place of what an earlier one has not done yet. */
+/** A new request replaces the remainder of any earlier restart. */
 export function restartRequested(state: ClusterState, restart: Restart): ClusterState {
   return { ...state, restart };
 }
 
-/** The operator itself restarts servers; how often it did for this generation is counted. */
+/** Starts an automatic rolling restart and counts it for this spec generation. */
 export function rolloutBegun(
   state: ClusterState,
   restart: Required<Omit<Restart, 'id'>>,
@@ -52,24 +52,24 @@ export function rolloutBegun(
   };
 }
 
-/** Nobody can relieve the primary: its turn comes in place. */
+/** Falls back to restarting the primary in place, because no standby can take over. */
 export function restartInPlace(state: ClusterState): ClusterState {
   const { restart } = state;
   if (restart?.rollout === undefined) return state;
   return { ...state, restart: { ...restart, rollout: { ...restart.rollout, primary: 'last' } } };
 }
 
-/** What is not restarted yet stays as it is. */
+/** Ends the rolling restart and skips the remaining servers. */
 export const restartEnded = (state: ClusterState): ClusterState => ({ ...state, restart: null });
 
-/** The restart is done on this server, or is not to be done there any more. */
+/** Removes a server whose restart is complete or no longer needed. */
 export function serverRestarted(state: ClusterState, server: string): ClusterState {
   if (state.restart === null) return state;
   const servers = state.restart.servers.filter((name) => name !== server);
   return { ...state, restart: servers.length === 0 ? null : { ...state.restart, servers } };
 }
 
-/** The standby's data is to be replaced by a new copy; a new request takes the place of an earlier one. */
+/** Requests a reclone, replacing any earlier request for the same server. */
 export function recloneRequested(
   state: ClusterState,
   server: string,
@@ -78,14 +78,14 @@ export function recloneRequested(
   return { ...state, reclones: { ...state.reclones, [server]: reclone } };
 }
 
-/** It is done, or not wanted any more; the same record when it was not asked for. */
+/** Removes a completed or cancelled request. Returns the same object if there is none. */
 export function recloneEnded(state: ClusterState, server: string): ClusterState {
   if (state.reclones?.[server] === undefined) return state;
   const { [server]: _, ...reclones } = state.reclones;
   return { ...state, reclones };
 }
 
-/** A new pause takes the place of an earlier one on the same server. */
+/** A new pause replaces any earlier one on the same server. */
 export function archivePaused(
   state: ClusterState,
   servers: readonly string[],
@@ -95,7 +95,7 @@ export function archivePaused(
   return { ...state, archivePauses: { ...state.archivePauses, ...added } };
 }
 
-/** Archiving goes on there; the same record when it was not paused. */
+/** Resumes archiving on these servers. Returns the same object if none was paused. */
 export function archiveResumed(state: ClusterState, servers: readonly string[]): ClusterState {
   const pauses = Object.entries(state.archivePauses);
   const left = pauses.filter(([server]) => !servers.includes(server));

@@ -1,10 +1,12 @@
-/** A restore in place: asked for, looked at, accepted or undone. */
+/** State transitions for an in-place restore. */
 import { type RestoreWish, type RestoreResult } from '../restore/task';
 import { type Contract } from '../protocol';
 import { LOSSES_MAX, type ClusterState, type SyncState } from '../state';
 import { changeOf, nameNewPrimary } from './roles';
 
-/** A person asks for a point. What is in the place of the data already stays until it is looked at. */
+/**
+ * Requests a recovery target. Any current restored copy stays until the target has been checked.
+ */
 export function restoreRequested(
   state: ClusterState,
   order: Omit<RestoreWish, 'id'>,
@@ -16,10 +18,10 @@ export function restoreRequested(
   return { ...state, changes: state.changes + 1, restore };
 }
 
-/** What a person has decided of what is in the place of the data, or of a wish not begun yet. */
+/** Records the user's decision on the restored copy, or cancels a restore that has not begun. */
 export function restoreDecided(state: ClusterState, decision: 'accept' | 'undo'): ClusterState {
   const { restore } = state;
-  // Once it was accepted the copy is the data: a second word changes nothing.
+  // Acceptance is final, because the copy has become the cluster's data.
   if (restore === null || restore.decision === 'accepted') return state;
   const isUntouched = restore.current === null;
   return { ...state, restore: isUntouched ? null : { ...restore, wanted: null, decision } };
@@ -44,14 +46,14 @@ export function refuseRestore(
 export function beginRestore(state: ClusterState, order: RestoreWish, at: string): ClusterState {
   const { restore } = state;
   if (restore === null) throw new Error('there is no restore to begin');
-  // Another point is tried while PostgreSQL is stopped already.
+  // When another target is tried, PostgreSQL is already stopped, so keep the original stop time.
   const stoppedAt = restore.current === null ? { stoppedAt: at } : {};
   return { ...state, restore: { ...restore, wanted: null, current: order, ...stoppedAt } };
 }
 
 /**
- * A term begins, as with every change of primary, although the server is the same: nobody else has
- * what was restored, and what the others have is of another timeline.
+ * Starts a new term although the primary is the same server, because only that server has the
+ * restored data and the others are on a different timeline.
  */
 export function promoteRestored(
   state: ClusterState,

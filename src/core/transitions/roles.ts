@@ -1,7 +1,7 @@
 /**
- * Every way in which the state record changes is in this folder. Rules decide when; these functions
- * say what the record becomes. Here: terms and roles, with their history, volumes, and the
- * synchronous set.
+ * This folder contains all transitions of the state record. Rules decide when a transition happens,
+ * and these functions compute the new record. This file covers terms, primary and standby roles,
+ * events, volumes and the synchronous set.
  */
 import { type Contract, type VolumeTag } from '../protocol';
 import {
@@ -24,8 +24,9 @@ export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>
 }
 
 /**
- * A new leader's first write: from now on every write of the old leader fails. If an operator of a version
- * has led meanwhile that gives its own image to all servers, they keep that.
+ * A new leader's first write, after which all writes of the old leader fail. Some earlier operators
+ * roll out their own image to all servers. If one has led since `image` was recorded, the field is
+ * dropped so that the servers keep the image they run.
  */
 export function takenOver(state: ClusterState, leaderEpoch: number): ClusterState {
   const { image, imageEpoch, ...rest } = state;
@@ -37,7 +38,7 @@ export function beginInitialising(state: ClusterState, server: string): ClusterS
   return { ...state, initialising: server };
 }
 
-/** The first primary of a cluster, freshly initialised or found on kept volumes. */
+/** Records a cluster's first primary, either newly initialised or adopted from existing volumes. */
 export function firstPrimary(
   state: ClusterState,
   primary: string,
@@ -81,13 +82,13 @@ export function sharedDataMoved(
   return { ...state, volumes: { [server]: { volumeId } } };
 }
 
-/** A person has said that the data of this server is gone: it may be cloned again. */
+/** The user has confirmed that this server's data is lost, so it may be cloned again. */
 export function volumeForgotten(state: ClusterState, server: string): ClusterState {
   const { [server]: _, ...volumes } = state.volumes;
   return { ...state, volumes };
 }
 
-/** One that begins now, under an id of its own; whoever records it counts it. */
+/** Creates a role change with a new id. The caller must increment `changes` when recording it. */
 export const changeOf = (
   { term, changes }: ClusterState,
   begun: Omit<RoleChange, 'id' | 'shutdownLsn' | 'harmless' | 'knownLsn'> & Partial<RoleChange>,
@@ -129,7 +130,7 @@ const endedTerms = ({ change, term }: ClusterState): readonly number[] => [
   term - 1,
 ];
 
-/** Nobody knows yet who will be primary; from now on the old one gets no lease any more. */
+/** Starts the election. From this write on, the old primary is granted no leases. */
 export function beginFailover(
   state: ClusterState,
   request: {
@@ -152,7 +153,7 @@ export function beginFailover(
   return { ...state, changes: state.changes + 1, change, restore: null };
 }
 
-/** The old primary cannot write any more: what the servers have is asked for again, for good. */
+/** Starts a new roll call once the old primary can no longer write, to obtain final LSNs. */
 export function countAgain(
   state: ClusterState,
   change: RoleChange,
@@ -163,8 +164,8 @@ export function countAgain(
 }
 
 /**
- * The old primary is back, and nobody has taken its place. A wish for another one is refused with that:
- * it would only be a reason to take the primary for lost again.
+ * Aborts the failover because the old primary returned before it was replaced. A pending promotion
+ * request is refused as well, since it would trigger another failover.
  */
 export function giveUpFailover(
   state: ClusterState,
@@ -178,8 +179,9 @@ export function giveUpFailover(
 }
 
 /**
- * The one place where a term begins. The old primary cannot write any more; whoever obeys the new
- * term knows its contract and its synchronous set from the first moment.
+ * Starts a new term; every role change goes through here. The old primary must be unable to write.
+ * The contract and synchronous set are in the same write, so a server that accepts the term knows
+ * both from the start.
  */
 export function nameNewPrimary(
   state: ClusterState,
@@ -199,7 +201,7 @@ export function nameNewPrimary(
     ...next,
     term: state.term + 1,
     request: wishAfter(state.request, next.primary),
-    // It was asked for of another primary's data.
+    // Any pending restore applied to the previous primary's data.
     restore: null,
     change: {
       ...change,
@@ -211,24 +213,27 @@ export function nameNewPrimary(
 }
 
 /**
- * What is left of a wish when `primary` is named. Were it kept when it is granted, nobody else could take
- * over from a server that dies before it accepts writes.
+ * The promotion request that remains once `primary` is chosen. A fulfilled request is cleared
+ * immediately, because it would block other candidates if the new primary failed before accepting
+ * writes.
  */
 const wishAfter = (request: PromotionRequest | null, primary: string): PromotionRequest | null =>
   request === null || request.to === primary ? null : withoutTerms(request);
 
-/** Whose death and whose loss a person has answered for was the primary of that time. */
+/**
+ * Clears the user's confirmations, which applied only to the primary at the time of the request.
+ */
 const withoutTerms = (request: PromotionRequest): PromotionRequest => ({
   ...request,
   acceptsLoss: false,
   primaryIsDead: false,
 });
 
-/** The primary lives: what a person has answered for does not count any more. */
+/** The primary is alive, so the user's confirmations of its death and of data loss are void. */
 export const termsEnded = (state: ClusterState): ClusterState =>
   state.request === null ? state : { ...state, request: withoutTerms(state.request) };
 
-/** The new primary accepts writes. */
+/** Completes the role change once the new primary accepts writes. */
 export function finishChange(
   state: ClusterState,
   change: RoleChange,
@@ -264,7 +269,7 @@ export function finishChange(
   };
 }
 
-/** Commits have waited for the first standbys of the new primary until now. */
+/** Records the final write downtime once enough synchronous standbys follow the new primary. */
 export function commitsAnswered(state: ClusterState, writeGapMs: number | null): ClusterState {
   if (state.lastChange === null) return state;
   const { areCommitsWaiting: _, ...last } = state.lastChange;
@@ -275,7 +280,7 @@ export function contractRecorded(state: ClusterState, contract: Contract | null)
   return { ...state, contract };
 }
 
-/** The spec and the primary are in agreement again, or the spec asks for something new. */
+/** Ends the override when the spec matches the primary again or declares a different one. */
 export function overrideEnded(state: ClusterState): ClusterState {
   return { ...state, override: null };
 }
@@ -284,7 +289,7 @@ export function timelineRecorded(state: ClusterState, timeline: number): Cluster
   return { ...state, timeline };
 }
 
-/** The switchover is given up before a new primary was named: the old one is primary as before. */
+/** Aborts a switchover before the new primary is recorded. The old primary keeps its role. */
 export function giveUpSwitchover(
   state: ClusterState,
   change: RoleChange,
@@ -303,7 +308,7 @@ export function giveUpSwitchover(
   };
 }
 
-/** One of the writes on the way from one synchronous set to another; their order is in `sync.ts`. */
+/** Records one step of a synchronous set change. `replication/sync.ts` defines their order. */
 export function syncChanged(state: ClusterState, sync: SyncState): ClusterState {
   return { ...state, sync };
 }
