@@ -1,7 +1,7 @@
 /**
- * What each instance is told to be. It follows from the record alone, plus what is seen of the
- * volumes: an operator that takes over gives the same assignments as the one before it. Whom a standby
- * with an `upstream` follows is decided from the reports (`replication/cascade.ts`).
+ * Computes each instance manager's assignment. Assignments derive from the stored records and the
+ * reported volumes, so a new leading operator issues the same ones as its predecessor. The upstream
+ * of a cascading standby is chosen from the reports (`replication/cascade.ts`).
  */
 import { namesOfNode } from './swarm/nodes';
 import { endpointSettings } from './endpoint/settings';
@@ -37,18 +37,18 @@ import { type LateSpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
 
 /**
- * While the write gap is open the target looks at its position all the time, and reports each move
- * at once; more reports than that would only take processor time from the change itself.
+ * During write downtime, the switchover target polls its LSN and reports every change immediately.
+ * A shorter interval would only take CPU time from the switchover.
  */
 const REPORT_WHILE_STOPPING_MS = 100;
 const REPORT_WHILE_CHECKPOINTING_MS = 250;
 const REPORT_WHILE_ELECTING_MS = 250;
 
-/** A server that has no next key any more uses the only one. */
+/** Whether servers should use the next key. A server that no longer has one uses its only key. */
 const usesNextKey = ({ state, situation: { fingerprints } }: View): boolean =>
   state.key !== undefined && (fingerprints?.next === undefined || fingerprints.next === state.key);
 
-/** The whole assignment of one server of the spec. */
+/** The complete assignment for one server in the spec. */
 export function assignmentFor(view: View, server: ServerView): Assignment {
   const { spec, state } = view;
   return {
@@ -65,7 +65,8 @@ export function assignmentFor(view: View, server: ServerView): Assignment {
       ...(isOnTrial(state, server.name) ? { isIsolated: true } : {}),
     },
     generation: view.generation,
-    // Whoever has just started does not know what it has promised: it waits for the longest.
+    // A restarted instance manager has forgotten its promises, so it must wait for the longest
+    // lease that could apply.
     ttlMs: Math.max(spec.failover.ttlMs, state.contract?.ttlMs ?? 0),
     rollCall: rollCallOf(state),
     ...(isLastCall(state) ? { leaveUpstream: true } : {}),
@@ -81,8 +82,9 @@ export function assignmentFor(view: View, server: ServerView): Assignment {
 }
 
 /**
- * A standby begins a backup at the last checkpoint of the primary's that it has seen, and that must
- * not be older than the backup to which only the changes are stored: a new one is made first.
+ * The id of the backup that needs a checkpoint on the primary, or null. A standby starts a backup
+ * at the last checkpoint it has replayed. For an incremental backup, that checkpoint must not be
+ * older than the parent backup, so the primary creates a new one first.
  */
 function checkpointForBackup({ state, servers }: View): string | null {
   const begun = state.backup?.begun ?? null;
@@ -92,7 +94,10 @@ function checkpointForBackup({ state, servers }: View): string | null {
   return isUnderWay || state.change !== null ? null : begun.order.id;
 }
 
-/** Once it is under way it stays; before, it waits for a PostgreSQL that it can be taken from. */
+/**
+ * The backup order is withheld until PostgreSQL is running and any required checkpoint is done.
+ * Once the backup has started, the order stays in the assignment.
+ */
 function backupOrder(view: View, { name, report, ...server }: ServerView): BackupOrder | null {
   const begun = view.state.backup?.begun ?? null;
   if (begun?.server !== name) return null;
@@ -103,7 +108,10 @@ function backupOrder(view: View, { name, report, ...server }: ServerView): Backu
   return isDone && (server.asPrimary ?? server.asStandby) !== null ? order : null;
 }
 
-/** It begins on a server that runs, and never goes on where the role changes. */
+/**
+ * A restore drill or preview starts only on a running server. The order is withdrawn if the server
+ * is changing role or is fenced, and during an in-place restore.
+ */
 function trialOrder({ state }: View, server: ServerView): TrialOrder | null {
   const { name, report, asPrimary, asStandby } = server;
   const begun = state.rehearsal?.begun;
@@ -115,19 +123,22 @@ function trialOrder({ state }: View, server: ServerView): TrialOrder | null {
 const hasBetterToDo = ({ change, restore, fenced }: ClusterState, server: string): boolean =>
   restore !== null || [change?.from, change?.to, ...fenced].includes(server);
 
-/** Only for the boot in which it was begun: nobody else may begin it again. */
+/** A load order is valid only for the boot in which it began, so a load never starts twice. */
 function loadOrder({ state: { load, primary } }: View, server: ServerView): LoadOrder | null {
   if (load === null || load.begun?.server !== server.name || primary !== server.name) return null;
   return server.report?.bootId === load.begun.bootId ? orderOf(load.request) : null;
 }
 
-/** Of its node, where its port is published. */
+/** The host names and addresses of the node on which the server's port is published. */
 function namesOf({ swarm }: View, { nodeId }: ServerView): Pick<Assignment, 'names'> {
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   return node === undefined ? {} : { names: namesOfNode(node) };
 }
 
-/** The same by name; null for a server that the spec does not list, unless it is the primary. */
+/**
+ * Looks up an assignment by server name. Returns null for a server that is not in the spec, unless
+ * it is the primary.
+ */
 export function assignmentIn(view: View | null, name: string): Assignment | null {
   if (view === null) return null;
   const unlisted = name === view.state.primary ? unlistedPrimary(view) : null;
@@ -135,7 +146,10 @@ export function assignmentIn(view: View | null, name: string): Assignment | null
   return server === null ? null : assignmentFor(view, server);
 }
 
-/** How far everybody is, by the primary's last report, or by that of a standby that it does not see. */
+/**
+ * The flush LSN of each server, from the primary's last report. Cascading standbys are not visible
+ * to the primary, so their own reports are used.
+ */
 export function positionsIn(view: View): Readonly<Record<string, Lsn>> {
   const { primary } = view;
   const postgres = primary?.lastReport?.postgres;
@@ -149,7 +163,7 @@ export function positionsIn(view: View): Readonly<Record<string, Lsn>> {
   };
 }
 
-/** A primary is not late, whatever it was: one that was promoted all the same must be reachable. */
+/** Pass no `late` for the primary: a delayed standby that was promoted must accept connections. */
 function settingsOf(spec: Spec, late: LateSpec | undefined): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
   const { network, archive, backup } = spec;
@@ -171,7 +185,10 @@ function settingsOf(spec: Spec, late: LateSpec | undefined): InstanceSettings {
   return late === undefined ? settings : { ...settings, late };
 }
 
-/** Also where there are none: what pgswarm has made is taken away then. */
+/**
+ * Empty lists are sent too, so that the instance manager drops the publications and subscriptions
+ * that pgswarm created earlier.
+ */
 function logicalOf(
   { publications = [], subscriptions = [], replication }: Spec,
   { lastReport }: ServerView,
@@ -183,14 +200,23 @@ function logicalOf(
   };
 }
 
-/** The others follow the segment in use, as their archives do. */
+/**
+ * Only these standbys need complete segments. Other standbys and their archives follow the open
+ * segment.
+ */
 const isFedFromArchives = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
 
-/** While an old primary is on its way out everybody is asked, and may promise nothing. */
+/**
+ * While the old primary is being replaced, every server must answer a roll call and may give no
+ * promises.
+ */
 const rollCallOf = ({ change }: ClusterState): string | null =>
   change?.phase === 'electing' || change?.phase === 'stopping' ? change.id : null;
 
-/** Before, the old primary may go on, and what it writes is not to be lost. */
+/**
+ * Standbys disconnect only once the old primary can no longer write. Until then they keep
+ * streaming, so that its last writes are not lost.
+ */
 const isLastCall = ({ change }: ClusterState): boolean =>
   change?.phase === 'electing' && change.harmless !== null;
 
@@ -218,7 +244,10 @@ function taskFor(view: View, server: ServerView): Task {
 const taskInRole = (view: View, server: ServerView): Task =>
   server.name === view.state.primary ? primaryTask(view, server) : standbyTask(view, server);
 
-/** The others stay as they are, stopped, until it is decided which data they have to follow. */
+/**
+ * During an in-place restore, the other servers stay stopped with their data untouched until the
+ * restore is accepted or abandoned.
+ */
 function restoreTask({ restore }: ClusterState, server: string): Task | null {
   if (restore?.current == null) return null;
   if (server !== restore.server) {
@@ -231,7 +260,7 @@ function restoreTask({ restore }: ClusterState, server: string): Task | null {
 const isOnTrial = (state: ClusterState, server: string): boolean =>
   restoreTask(state, server)?.kind === 'restored';
 
-/** Before the first primary: one server is initialised, the others do nothing. */
+/** During bootstrap, one server initialises its volume while the others wait. */
 function firstTask({ state, spec }: View, { name, volume }: ServerView): Task {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   return volume?.kind === 'empty'
@@ -271,7 +300,10 @@ function primaryTask(view: View, server: ServerView): Task {
   };
 }
 
-/** It has said so, and that nothing will start it again but a leader. */
+/**
+ * Whether the old primary has reported that it shut down for this switchover and will stay down
+ * until the leading operator starts it.
+ */
 const hasStoppedForIt = ({ change }: ClusterState): boolean =>
   change?.phase === 'promoting' && change.kind === 'switchover' && change.shutdownLsn !== null;
 
@@ -284,8 +316,8 @@ function standbyTask(view: View, server: ServerView): Task {
   const { name, spec, volume } = server;
   const { state, primary } = view;
   if (isShared(view)) return idleTask(view, name);
-  // The old primary stays down until the new one is up, unless that one answers nobody before: the promotion
-  // has the machine for itself.
+  // Keep the old primary down until the new one is up, so that it does not compete with the
+  // promotion for resources. The exception is when the new primary needs it to acknowledge commits.
   const { change } = state;
   const isSucceeded = change?.phase === 'promoting' && name === change.from;
   if (isSucceeded && primary?.report !== null && !isAwaited(view, server)) {
@@ -294,7 +326,7 @@ function standbyTask(view: View, server: ServerView): Task {
   const upstream = upstreamOf(view, server);
   if (volume?.kind !== 'empty') {
     const recloneFor = recloneOrder(view, server);
-    // Nobody will ever stream from a server that does not take over.
+    // A delayed standby is not a failover candidate, so it needs no slots for other servers.
     const slots = isDelayed(spec) ? [] : slotsOfOthers(view, server);
     return {
       kind: 'standby',
@@ -314,11 +346,14 @@ function standbyTask(view: View, server: ServerView): Task {
     : { kind: 'clone', volumeId: fillingId(state, name), from: primaryFor(view, spec) };
 }
 
-/** Nobody has to hear of it while it is still open who will be primary. */
+/** Standbys are told of a role change only once the new primary has been chosen. */
 const isRoleChanging = ({ change, lastChange }: ClusterState): boolean =>
   change === null ? lastChange?.areCommitsWaiting === true : change.phase !== 'electing';
 
-/** The new primary has waited for all of its WAL, and has begun a timeline there. */
+/**
+ * The shutdown LSN of the old primary of a switchover. The new primary received all WAL up to this
+ * LSN and started its timeline there.
+ */
 function endOfOldPrimary(
   { change, lastChange, primary }: ClusterState,
   server: string,
@@ -330,7 +365,10 @@ function endOfOldPrimary(
   return endsAt !== undefined && from === server && to === primary ? { endsAt } : {};
 }
 
-/** The new primary's commits wait for it, since too few others run, and it can wait for the new primary. */
+/**
+ * Whether the old primary should start as a standby during the promotion: too few other synchronous
+ * standbys are running, and its instance manager can wait for the new primary.
+ */
 function isAwaited({ state, servers }: View, { name, report }: ServerView): boolean {
   const { wanted } = state.sync;
   if (state.change?.kind !== 'switchover' || state.change.shutdownLsn === null) return false;
@@ -342,7 +380,10 @@ function isAwaited({ state, servers }: View, { name, report }: ServerView): bool
   return others.length < wanted.number;
 }
 
-/** On the primary for those that stream from it; on a standby for those that will one day. */
+/**
+ * The replication slots to keep for the other servers. A standby keeps them too, in case it is
+ * promoted.
+ */
 function slotsOfOthers(view: View, server: ServerView): readonly string[] {
   const without = [server.name, ...slotsGivenUp(view, server)];
   return view.spec.servers
@@ -350,7 +391,7 @@ function slotsOfOthers(view: View, server: ServerView): readonly string[] {
     .map(({ name }) => slotName(name));
 }
 
-/** On the primary, of standbys that follow another one. */
+/** The primary's slots that are unused because their standbys stream from another standby. */
 function idleSlots(view: View, { report }: ServerView): { readonly idleSlots?: readonly string[] } {
   const idle = cascaded(view).map(({ name }) => slotName(name));
   const isUnderstood = (report?.protocol ?? 1) >= PROTOCOL_OF_CASCADING;
@@ -373,7 +414,7 @@ function primaryFor(view: View, server: ServerSpec): Upstream {
   };
 }
 
-/** However old its report is: as long as it has said nothing else, it is where it was. */
+/** Uses the last reported address, regardless of the age of the report. */
 function placeOf({ situation }: View, server: string): Place {
   const { address, isEncrypted } = situation.observation.reports[server]?.report ?? {};
   return {

@@ -1,8 +1,8 @@
 /**
- * The decision: a table of rules in sections ordered by safety. The first rule that has something
- * to do decides. If none has, the first one that waits is the decision, and if none matches the
- * cluster is steady. A blocking rule prevents later rules from acting, but not from being
- * evaluated for conditions (`diagnose`).
+ * Evaluates the rule table, whose sections are ordered by safety. The first rule that returns steps
+ * determines the decision. If none does, the first waiting rule is reported, and if no rule
+ * matches, the cluster is steady. A blocking rule prevents later rules from acting, but not from
+ * being evaluated for conditions (`diagnose`).
  */
 import { describeCommit } from './git/source';
 import { type Step } from './steps';
@@ -40,7 +40,7 @@ import { switchoverRules } from './rules/switchover';
 import { synchronousRules } from './rules/synchronous';
 import { withEvent } from './transitions/roles';
 
-/** The whole table, in order. */
+/** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
   ...deletionRules,
   ...safetyRules,
@@ -78,9 +78,9 @@ export interface Decision {
   /** Id of the rule that decided; `steady` when none matched. */
   readonly rule: string;
   readonly because: string;
-  /** In order; empty when there is nothing to do but wait. */
+  /** The steps to apply, in order; empty if the decision is to wait. */
   readonly steps: readonly Step[];
-  /** Everything that is not as it should be, the decisive one first. */
+  /** The rules that matched without acting before evaluation stopped, in table order. */
   readonly findings: readonly RuleFinding[];
 }
 
@@ -90,13 +90,13 @@ export interface RuleFinding {
   readonly condition: ConditionRaised | null;
 }
 
-/** What is to be done now. Pure: the same situation gives the same decision. */
+/** Decides the next action. The function is pure: equal situations give equal decisions. */
 export function decide(situation: Situation): Decision {
   const { state } = situation;
   return state === null ? declare(situation) : decideOn(viewOf(situation, state));
 }
 
-/** The first decision on any cluster: make its record. */
+/** The first decision for a new cluster, which creates its state record. */
 function declare(situation: Situation): Decision {
   const { record, newUid, leaderEpoch } = situation;
   const { image } = situation;
@@ -129,7 +129,7 @@ function decideOn(view: View): Decision {
   return { ...decision, rule: 'paused', because };
 }
 
-/** Of a paused cluster everything is found, and nothing done. */
+/** For a paused cluster, reports findings but returns no steps. */
 function evaluate(view: View): Decision {
   const rules = view.situation.record.deletion === null ? RULES : deletionRules;
   const findings: RuleFinding[] = [];

@@ -1,18 +1,23 @@
 /**
- * How much room a volume has left, and what is done about it. Stages, since each costs more than the
- * one before: somebody is told; slots of servers that are away keep no WAL any more; ordinary sessions
- * begin no transaction that writes, while PostgreSQL can still end what it has begun. One that finds
- * no room for WAL ends with a PANIC.
+ * Classifies a volume's free space. PostgreSQL exits with a PANIC if it cannot write WAL, so
+ * pgswarm responds in increasingly disruptive stages:
+ *
+ * - `tight`: warn the user.
+ * - `short`: stop retaining WAL in the slots of absent servers.
+ * - `full`: ordinary sessions cannot start write transactions, but running ones can finish.
  */
 import { formatDuration, formatSize } from './spec/quantities';
 
 export type SpaceStage = 'ample' | 'tight' | 'short' | 'full';
 
-/** A volume as its server sees it. */
+/** A volume's disk space, as reported by its server. */
 export interface VolumeSpace {
   readonly sizeBytes: number;
   readonly freeBytes: number;
-  /** At the rate at which it gets fuller; null: it does not, or nobody knows yet. */
+  /**
+   * Time until the volume is full at its current growth rate; null if usage is not growing or there
+   * is no forecast.
+   */
   readonly fullInMs: number | null;
   readonly stage: SpaceStage;
 }
@@ -20,24 +25,27 @@ export interface VolumeSpace {
 export interface VolumeSeen {
   readonly sizeBytes: number;
   readonly freeBytes: number;
-  /** By so much it gets fuller in a second; null: not known. */
+  /** Growth rate of the used space; null if unknown. */
   readonly bytesPerSecond: number | null;
 }
 
 const MEGABYTE = 1024 * 1024;
 const GIGABYTE = 1024 * MEGABYTE;
-/** The worst one first. */
+/** Most severe first. */
 const STAGES = ['full', 'short', 'tight'] as const;
-/** So much more must be free before a stage is over: no setting is changed back and forth. */
+/**
+ * Hysteresis: a stage ends only when free space exceeds its threshold by this factor, so that
+ * settings do not flap.
+ */
 const RELIEF = 1.5;
-/** The time in which a stage has to have its effect. */
+/** Time allowed for the response to a stage to take effect. */
 const REACTION_MS = 5000;
-/** A volume that is full sooner is worth a warning. */
+/** Warn if the volume is forecast to fill up within this time. */
 const WARNED_MS = 60 * 60_000;
 /** No forecast above this free share: a new server's WAL and reserve grow quickly, then level off. */
 const NEARLY_EMPTY = 0.75;
 
-/** Free bytes below which each stage begins, from the volume's size. */
+/** The free-space threshold of each stage, in bytes, for a volume of this size. */
 export function limitsOf(sizeBytes: number): Readonly<Record<(typeof STAGES)[number], number>> {
   const full = within(0.02 * sizeBytes, 64 * MEGABYTE, GIGABYTE);
   return {
@@ -47,7 +55,7 @@ export function limitsOf(sizeBytes: number): Readonly<Record<(typeof STAGES)[num
   };
 }
 
-/** The stage that follows; `before` is left only when there is clearly more room. */
+/** Computes the current stage, applying hysteresis to the previous stage `before`. */
 export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
   const { sizeBytes, freeBytes, bytesPerSecond } = seen;
   const growth = bytesPerSecond ?? 0;
@@ -64,17 +72,17 @@ export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
   return { sizeBytes, freeBytes, fullInMs, stage: STAGES.find(isIn) ?? 'ample' };
 }
 
-/** `1.2GB of 20GB are free, at this rate full in about 40m`. */
+/** For example, `512MB of 20GB are free, at this rate it is full in about 40m`. */
 export function describeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
   const free = `${rough(freeBytes)} of ${rough(sizeBytes)} are free`;
   return fullInMs === null ? free : `${free}, at this rate it is full in about ${spell(fullInMs)}`;
 }
 
-/** Slots that keep WAL for nobody are given up, for the room that they take. */
+/** Whether disk space is low enough to drop unused slots that retain WAL. */
 export const isShort = (room: VolumeSpace | null | undefined): boolean =>
   room?.stage === 'short' || room?.stage === 'full';
 
-/** Whole units: the last ones change all the time. */
+/** Rounds down to whole MB or GB, because the lower digits change constantly. */
 function rough(bytes: number): string {
   const unit = bytes >= 10 * GIGABYTE ? GIGABYTE : MEGABYTE;
   return formatSize(Math.floor(bytes / unit) * unit);

@@ -1,6 +1,7 @@
 /**
- * What an earlier version has written into the record as a sentence only, as the code by which is decided
- * now. The one place that reads sentences: no other may. And what such a version is to read.
+ * Converts records to and from the forms that earlier versions use. Those versions stored some
+ * facts only as message text, which is translated here into the codes that decisions use. No other
+ * module may parse message text.
  */
 /* eslint-disable no-restricted-syntax */
 import { type BackupResult } from './backup/task';
@@ -10,7 +11,10 @@ import { initialState, type ClusterState, type RoleChange } from './state';
 import { withoutStoredContract, withStoredContract } from './stored-contract';
 import { withLosses } from './transitions/losses';
 
-/** The version that writes a code writes it always; a change without one may be of either. */
+/**
+ * Infers a missing `cause` from the reason. Versions that know the field always set it when it
+ * applies, so a change without it may come from any version.
+ */
 function withCause(change: RoleChange): RoleChange {
   if (change.cause !== undefined) return change;
   const { kind, reason } = change;
@@ -43,7 +47,7 @@ function withLossVerdict(state: ClusterState): ClusterState {
   );
 }
 
-/** A record that an earlier version has written, with what it did not know yet. */
+/** Fills in the fields that are missing from a state record written by an earlier version. */
 function upgradedState(record: ClusterState): ClusterState {
   const { cluster, uid, leaderEpoch } = record;
   const state = { ...initialState(cluster, uid, leaderEpoch), ...withoutStoredContract(record) };
@@ -69,12 +73,12 @@ const UPGRADES: readonly (readonly [suffix: string, upgrade: (record: never) => 
   [STATE, upgradedState],
 ];
 
-/** A record of the store, whichever version has written it, as this one knows it. */
+/** Converts a stored record of any supported version to the current form. */
 export function upgradedRecord(name: string, record: unknown): unknown {
   const [, upgrade] = UPGRADES.find(([suffix]) => name.endsWith(suffix)) ?? [];
   return upgrade === undefined ? record : upgrade(record as never);
 }
 
-/** A record as it is written, so that an earlier version does not misread it. */
+/** Converts a record to its stored form, which earlier versions cannot misinterpret. */
 export const recordToStore = (name: string, record: unknown): unknown =>
   name.endsWith(STATE) ? withStoredContract(withinSizeLimit(record as ClusterState)) : record;

@@ -1,14 +1,17 @@
 /**
- * How an operating error is to be met. `transient`: try again, with backoff. `stale`: the world
- * has moved, look again now. `refused`: will not work until the spec or the world changes.
- * `fatal`: stop.
+ * How the caller should handle an operating error:
+ *
+ * - `transient`: retry with backoff.
+ * - `stale`: the observed state is outdated; read it again immediately.
+ * - `refused`: retrying will fail until the spec or the environment changes.
+ * - `fatal`: stop.
  */
 export type ErrorKind = 'transient' | 'stale' | 'refused' | 'fatal';
 
-/** An effect that did not work. The message says what was attempted, on what, and what to do. */
+/** A failed operation. The message states what was attempted, on which object, and the remedy. */
 export class OperatingError extends Error {
   readonly kind: ErrorKind;
-  /** Short stable word: `DockerUnreachable`, `StaleRecord`, `ImageMissing`, … */
+  /** A stable identifier, such as `DockerUnreachable`, `StaleRecord` or `ImageMissing`. */
   readonly code: string;
 
   constructor(kind: ErrorKind, code: string, message: string, cause?: unknown) {

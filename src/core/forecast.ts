@@ -1,6 +1,6 @@
 /**
- * What would be done, in order: the operator's own `decide`, walked through the model until it
- * rests. Nothing is promised that the operator would not decide by itself.
+ * Predicts the operator's actions by running `decide` against the model until nothing changes. A
+ * plan therefore contains only decisions that the operator itself would make.
  */
 import { decide, type Decision } from './decide';
 import { afterInstances, afterStep } from './model';
@@ -11,24 +11,24 @@ import { describe } from './steps';
 
 export interface Forecast {
   readonly lines: readonly ForecastLine[];
-  /** The decision in which it ends: `steady`, or what it then waits for. */
+  /** The final decision: `steady`, or the rule that is left waiting. */
   readonly end: Decision;
-  /** null when writes are not interrupted. */
+  /** The expected write downtime; null if writes are not interrupted. */
   readonly writeGap: string | null;
-  /** What the next primary will not have, in sentences. */
+  /** Messages that describe what will be missing on the new primary. */
   readonly leftBehind: readonly string[];
 }
 
 export interface ForecastLine {
-  /** The rule that decides it; null for what an instance does by itself then. */
+  /** The deciding rule; null for an action that an instance manager takes as a result. */
   readonly rule: string | null;
   readonly text: string;
 }
 
-/** A plan longer than this goes round in circles. */
+/** A plan that needs more rounds is assumed to be looping. */
 const ROUNDS_MAX = 200;
 
-/** Measured in the lab; a switchover replaces it by the cluster's own last gap. */
+/** Measured in the lab. Used unless the cluster's last role change was a measured switchover. */
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
 const IN_PLACE_GAP = 'as long as PostgreSQL takes to stop and to start again';
 const RESTART_GAP = 'about 10 s (Swarm replaces the container of the primary)';
@@ -44,7 +44,7 @@ export function forecast(situation: Situation): Forecast {
     }
     const acted = afterInstances(now);
     for (const { text } of acted.deeds) {
-      // The step that makes an instance do it has said so already.
+      // Omit an action that the preceding step already describes.
       if (text !== null && text !== lines.at(-1)?.text) lines.push({ rule: null, text });
     }
     now = acted.situation;
@@ -62,7 +62,10 @@ export function forecast(situation: Situation): Forecast {
 const isSwitchedOver = (lines: readonly ForecastLine[]): boolean =>
   lines.some(({ rule }) => rule === 'switchover-stop');
 
-/** A primary that is relieved for its restart only comes back: what the others lack then, they lack now. */
+/**
+ * What the successor will lack. If the primary switches over only to restart and then takes the
+ * role back, another server's current state is used.
+ */
 function lostWith(situation: Situation, successor: string | null | undefined): readonly string[] {
   if (situation.state === null) return [];
   const view = viewOf(situation, situation.state);

@@ -1,7 +1,7 @@
 /**
- * Everything that pgswarm stores says in which version of its format it is. A version is new when an
- * earlier program would misread what is written; a field that such a program may leave out makes none.
- * So a program opens all that is not newer than itself, and touches nothing that is.
+ * Everything that pgswarm stores carries a format version. Increment it when an earlier release
+ * would misread the data, but not for a new field that can safely be ignored. A release reads all
+ * formats up to its own and never modifies data in a newer format.
  */
 import { OperatingError } from './errors';
 
@@ -9,19 +9,19 @@ export const FORMAT_VERSION = 1;
 
 const FIELD = 'formatVersion';
 
-/** As it is written. */
+/** Adds the format version to a value that is about to be stored. */
 export const withVersion = <T extends object>(value: T): T => ({
   [FIELD]: FORMAT_VERSION,
   ...value,
 });
 
-/** What the first release has written has no number: it is version 1. */
+/** Data from the first release has no version field and counts as version 1. */
 export function versionOf(value: unknown): number {
   const version = (value as Readonly<Record<string, unknown>> | null)?.[FIELD];
   return typeof version === 'number' ? version : 1;
 }
 
-/** Why it cannot be used; null: it can. */
+/** An error message if the format is too new for this release; otherwise null. */
 export function whyTooNew(value: unknown): string | null {
   const version = versionOf(value);
   return version <= FORMAT_VERSION
@@ -29,7 +29,7 @@ export function whyTooNew(value: unknown): string | null {
     : `it has format version ${version}, this pgswarm knows ${FORMAT_VERSION}: use the newer pgswarm that has written it`;
 }
 
-/** As it was before it was written; `what` begins the sentence of the refusal. */
+/** Removes the version field, or throws if the format is too new. `what` prefixes the message. */
 export function withoutVersion<T>(value: T, what: string): T {
   const because = whyTooNew(value);
   if (because !== null) throw new OperatingError('refused', 'FormatTooNew', `${what}: ${because}`);

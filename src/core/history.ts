@@ -1,6 +1,6 @@
 /**
- * The timeline of decisions: what was decided by which rule, on what it was seen, how long it took, and
- * under which spec. The record in the store holds the newest of it; the operators' volumes more.
+ * The decision history: each decision's rule, evidence, duration and spec. The state record holds
+ * the latest entries, and journals on the operators' volumes keep a longer history.
  */
 import { describeCommit } from './git/source';
 import { lagBytes } from './postgres/lsn';
@@ -9,15 +9,15 @@ import { type SpecSource } from './spec/spec';
 import { type ClusterEvent } from './state';
 
 export interface HistoryEntry extends ClusterEvent {
-  /** How long the steps took that followed; absent: not known here. */
+  /** How long the decision's steps took; absent if unknown. */
   readonly durationMs?: number;
 }
 
-/** The same decision comes from the store and from a journal. */
+/** The deduplication key. A decision can appear in both the state record and a journal. */
 export const keyOfEntry = ({ at, rule, message }: ClusterEvent): string =>
   `${at} ${rule} ${message}`;
 
-/** One timeline, oldest first; of two tellings of one decision the first list's counts. */
+/** Merges histories, oldest entry first. For duplicates, the earlier list takes precedence. */
 export function mergedHistory(
   ...tellings: readonly (readonly HistoryEntry[])[]
 ): readonly HistoryEntry[] {
@@ -28,7 +28,10 @@ export function mergedHistory(
   return [...byKey.values()].toSorted((a, b) => a.at.localeCompare(b.at));
 }
 
-/** `ada`, `/etc/pgswarm/orders.yaml`, `commit 1a2b3c4 by Ada, orders.yaml`: what brought the spec. */
+/**
+ * Describes the origin of a spec: `ada`, `/etc/pgswarm/orders.yaml` or `commit 1a2b3c4 by Ada,
+ * orders.yaml`.
+ */
 export function sourceText(source: SpecSource): string {
   switch (source.kind) {
     case 'apply':
@@ -40,7 +43,7 @@ export function sourceText(source: SpecSource): string {
   }
 }
 
-/** What was seen of each server when it was decided, a line each. */
+/** The observed state of each server at the time of a decision, one line per server. */
 export const evidenceOf = (view: View): readonly string[] =>
   view.servers.map((server) => `${server.name}: ${seenOf(server, view)}`);
 

@@ -1,15 +1,15 @@
 /**
- * PostgreSQL has ended, or has ended every session, and nobody had asked for it. Each server tells its
- * newest ones with every report; the cluster's history keeps each once. What happens again and again is
- * one event with a count, so that it leaves room for the others.
+ * An interruption is an unrequested exit of PostgreSQL or termination of all its sessions. Every
+ * report lists the server's latest interruptions, and the cluster history records each one once.
+ * Repeats are merged into one event with a count, so that they do not displace other events.
  */
 import { type Interruption } from './protocol';
 import { type ClusterState } from './state';
 
-/** A server remembers so many. */
+/** The number of interruptions that a server retains. */
 export const INTERRUPTIONS_MAX = 5;
 
-/** Those that the history does not have yet, oldest first. */
+/** The reported interruptions that are not in the history yet, oldest first. */
 export function newInterruptions(
   { interruptions: known = {} }: Pick<ClusterState, 'interruptions'>,
   server: string,

@@ -1,7 +1,7 @@
 /**
- * A small model of Swarm and of well-behaved instances: what the world becomes when a step is
- * applied and when every instance has done what it was told. `plan` walks it with the operator's
- * own `decide`; so do the tests, from every state that it passes through.
+ * A small model of Swarm and of healthy instance managers. It computes the situation after a step
+ * is applied and after every instance has carried out its assignment. `plan` runs the operator's
+ * `decide` against the model; the tests do so from every intermediate state.
  */
 import { assignmentFor } from './assignment';
 import { keepTheirs } from './swarm/kept';
@@ -25,7 +25,7 @@ import { renderSyncNames } from './replication/sync';
 
 /** The system identifier of a database cluster that the model has initialised. */
 const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
-/** Where the WAL of every database cluster in the model begins; nothing is ever written there. */
+/** The initial LSN of every modelled cluster. The model never writes WAL. */
 const FIRST_LSN: Lsn = '0/3000000';
 
 /** The situation after `step` has been applied. */
@@ -87,7 +87,7 @@ function swarmAfter(swarm: SwarmSeen, step: Exclude<Step, { kind: 'record' }>): 
           ? { ...service, spec: keepTheirs(step.service.spec, service.spec) }
           : service,
       );
-      // What was in the way of the old container is not in that of the new one.
+      // Assume that the update fixes the previous container's error.
       const tasks = swarm.tasks.map((task) =>
         task.service === step.service.name ? { ...task, error: null } : task,
       );
@@ -109,7 +109,7 @@ function swarmAfter(swarm: SwarmSeen, step: Exclude<Step, { kind: 'record' }>): 
   }
 }
 
-/** A task of a service that has nothing to wait for. */
+/** A task that starts running immediately. */
 const running = (service: string): TaskSeen => ({
   id: service,
   service,
@@ -120,7 +120,7 @@ const running = (service: string): TaskSeen => ({
   createdAt: '',
 });
 
-/** An instance that has just started, on whatever its volume holds. */
+/** The first report of a new instance manager, which keeps any existing volume contents. */
 function newborn({ record, observation }: Situation, server: string): Report {
   const before = observation.reports[server]?.report;
   return {
@@ -164,7 +164,7 @@ function withoutReport(situation: Situation, service: string): Situation {
   return { ...situation, observation: { ...situation.observation, reports } };
 }
 
-/** The standbys have heard what their primary has been restarted with. */
+/** Once the primary has restarted with new limits, the standbys no longer hold theirs back. */
 function withLimitsReplayed(situation: Situation, { postgres }: Report): Situation {
   if (postgres.state !== 'primary' || postgres.pendingRestart.length > 0) return situation;
   return Object.entries(situation.observation.reports).reduce(
@@ -178,11 +178,11 @@ function withLimitsReplayed(situation: Situation, { postgres }: Report): Situati
 
 export interface Deed {
   readonly server: string;
-  /** In the user's words; null for what is not worth a line in a plan. */
+  /** A user-facing description; null if the action is omitted from plans. */
   readonly text: string | null;
 }
 
-/** Every instance that reports does what it is told, once. */
+/** Lets every reporting instance carry out its assignment once. */
 export function afterInstances(situation: Situation): {
   readonly situation: Situation;
   readonly deeds: readonly Deed[];
@@ -208,7 +208,7 @@ interface Obeyed {
   readonly text: string | null;
 }
 
-/** null when the instance already is what it is told to be. */
+/** Returns null if the instance already matches its assignment. */
 function obey(view: View, server: ServerView, report: Report): Obeyed | null {
   const { task, term, leaderEpoch, rollCall } = assignmentFor(view, server);
   const requests = requestsDone(task, report);
@@ -248,7 +248,7 @@ function obey(view: View, server: ServerView, report: Report): Obeyed | null {
   return { report: { ...before, ...changes }, text };
 }
 
-/** A primary makes the roles and databases of the spec beside its task. */
+/** Models the reconciliation of declared roles and databases, which runs alongside the task. */
 function declaredOf({ spec, state }: View, { declared }: Report): Pick<Report, 'declared'> {
   const { logins } = state;
   if ((spec.roles ?? spec.databases ?? logins) === undefined) return {};
@@ -278,13 +278,13 @@ function sharedOf({ state }: View, task: Task): Pick<Report, 'shared'> {
   return { shared: { volumeId, canClone: true, bytes: 0 } };
 }
 
-/** The same of publications and subscriptions. */
+/** Models the reconciliation of publications and subscriptions. */
 function logicalOf({ spec }: View, { logical }: Report): Pick<Report, 'logical'> {
   if ((spec.publications ?? spec.subscriptions) === undefined) return {};
   return { logical: { problem: null, subscriptions: [], ...logical, isDone: true } };
 }
 
-/** What a person has asked for once is done with the task. */
+/** Marks the task's one-time restart and reclone requests as done. */
 function requestsDone(
   task: Task,
   { restartedFor, reclonedFor }: Report,
@@ -297,7 +297,10 @@ function requestsDone(
   };
 }
 
-/** Only a start takes over what waits for one, and a standby's not what waits for the primary. */
+/**
+ * Models `pendingRestart`. A start applies the pending parameters, except those that a standby
+ * holds back until the primary has restarted.
+ */
 function waiting(
   done: Outcome | null,
   on: { readonly view: View; readonly server: ServerView; readonly isRestarted: boolean },
@@ -408,7 +411,7 @@ function startText(server: ServerView, role: 'primary' | 'standby'): string | nu
   return `start ${server.name} as standby`;
 }
 
-/** How far a server's WAL goes in the model. */
+/** The end of a server's WAL in the model. */
 function lsnOf(server: ServerView | null): string | null {
   const postgres = server?.report?.postgres;
   if (postgres?.state === 'primary') return postgres.lsn;

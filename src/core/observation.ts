@@ -1,55 +1,67 @@
-/** What can be seen. Everything carries when it was seen; what was not seen is absent, not false. */
+/**
+ * The observed state of a cluster. Observations are timestamped, and anything that was not observed
+ * is absent rather than false.
+ */
 import type { Feeds } from './memory/feeds';
 import type { Report } from './protocol';
 
-/** Times are the observer's own monotonic clock, in milliseconds. */
+/** Times are in milliseconds on the observer's monotonic clock. */
 export interface Observation {
   /** Newest report of each instance, by server. */
   readonly reports: Readonly<Record<string, SeenReport>>;
-  /** null until Swarm has answered once. */
+  /** Null until the first response from Swarm. */
   readonly swarm: SwarmSeen | null;
-  /** Since when this leader has seen the change of role in its present phase. */
+  /** When this leader first saw the current phase of the role change. */
   readonly phaseSinceMs: number | null;
-  /** From the stop of the old primary until commits were answered again, or as far as that; null: not seen. */
+  /**
+   * Write downtime from the old primary's stop until commits were acknowledged again or, while they
+   * still wait, until the new primary accepted writes. Null if not observed.
+   */
   readonly writeGapMs: number | null;
-  /** What the primary of this term may believe that it holds; those that are over may be left out. */
+  /** The leases that this term's primary may hold. Expired leases may be omitted. */
   readonly grants: readonly Grant[];
-  /** When this leader last heard that the primary accepts writes; null: never in this term. */
+  /** When the primary last reported accepting writes to this leader; null if never in this term. */
   readonly acceptedAtMs: number | null;
-  /** Since when this leader hears, without a break, that the primary has its task; null: it does not. */
+  /** Since when the primary has continuously reported the `primary` task; null if it does not. */
   readonly obeyingSinceMs: number | null;
-  /** Since when this leader has seen each standby stream without a break. */
+  /** Since when this leader has seen each standby streaming without interruption. */
   readonly streamingSinceMs: Readonly<Record<string, number>>;
-  /** From whom each standby takes its WAL; absent: an earlier version. */
+  /** Each standby's upstream; absent in recordings from earlier versions. */
   readonly feeds?: Feeds;
-  /** Since when this leader has seen each standby not get to where the primary's archive ended then. */
+  /** When each standby's current replay goal was set (`memory/archive-goals.ts`). */
   readonly lateSinceMs: Readonly<Record<string, number>>;
-  /** Services that this leader has updated, with the boot that reported then; absent: none. */
+  /** Service updates by this leader, with the boot id reported at the time; absent if none. */
   readonly updates?: Readonly<Record<string, UpdateMade>>;
   /**
-   * When this leader has read that a server's data is gone, as a person says; absent: of none. What
-   * the server has said of its volume before is no fact any more.
+   * When this leader learned that the user declared each server's data lost; absent if none. Volume
+   * information in earlier reports from that server is invalid.
    */
   readonly volumesForgottenAtMs?: Readonly<Record<string, number>>;
   /** Servers whose volumes this leader has removed, while the cluster is being deleted. */
   readonly volumesRemoved: readonly string[];
-  /** Since when this leader leads: what has not been heard of may only be about to speak. */
+  /**
+   * When this operator became leader. Shortly afterwards, healthy servers may not have reported
+   * yet.
+   */
   readonly leadingSinceMs: number;
 }
 
-/** The old container goes on for a moment after Swarm has been told to replace it. */
+/** Identifies the old container, which keeps running briefly after a service update. */
 export interface UpdateMade {
   readonly atMs: number;
   readonly bootId: string | null;
 }
 
-/** A lease as its grantor sees it. */
+/** A lease as recorded by the operator that granted it. */
 export interface Grant {
   /** On the leader's clock, never earlier than the primary's own deadline. */
   readonly endsAtMs: number;
-  /** Swarm's task to which it was granted; null: not known, by an earlier leader perhaps. */
+  /** The Swarm task that holds the lease; null if unknown, as for a previous leader's grants. */
   readonly taskId: string | null;
-  /** Its holder has a connection, or was heard after Swarm had called it ended: whatever is said, it runs. */
+  /**
+   * The holder is connected, or was active after Swarm reported its exit, so it is treated as
+   * running.
+   */
   readonly isConnected?: true;
 }
 
@@ -58,7 +70,7 @@ export interface SeenReport {
   readonly seenAtMs: number;
 }
 
-/** Swarm's objects, only those of one cluster where they carry its label; nodes are all of them. */
+/** The Swarm objects that carry one cluster's label, and all nodes. */
 export interface SwarmSeen {
   readonly seenAtMs: number;
   readonly nodes: readonly NodeSeen[];
@@ -79,7 +91,7 @@ export interface NodeSeen {
   readonly availability: string;
   /** Operators run on managers. */
   readonly isManager: boolean;
-  /** Leads Swarm's Raft; absent: not known. */
+  /** Whether the node is Swarm's Raft leader; absent if unknown. */
   readonly isSwarmLeader?: boolean;
   /** Address at which published ports are reached. */
   readonly address: string;
@@ -90,19 +102,19 @@ export interface ServiceSeen {
   readonly name: string;
   /** Swarm's version index, the precondition of an update. */
   readonly version: number;
-  /** Docker's own `Spec`, as it is. */
+  /** Docker's `Spec` object, unmodified. */
   readonly spec: unknown;
 }
 
 export interface NetworkSeen {
   readonly id: string;
   readonly name: string;
-  /** Cluster label, when it has one. */
+  /** The value of the cluster label; null if the network has none. */
   readonly cluster: string | null;
   readonly driver: string;
-  /** Empty while Swarm has not given it any. */
+  /** Empty until Swarm has allocated a subnet. */
   readonly subnets: readonly string[];
-  /** Of its driver; absent: none. */
+  /** Driver options; absent if there are none. */
   readonly options?: Readonly<Record<string, string>>;
 }
 
@@ -111,7 +123,7 @@ export interface SecretSeen {
   readonly name: string;
 }
 
-/** A container that Swarm runs or has run for a service; it remembers the last five. */
+/** A current or former container of a service. Swarm retains the last five. */
 export interface TaskSeen {
   readonly id: string;
   readonly service: string;

@@ -1,4 +1,4 @@
-/** What the web page shows: every cluster in short, and one of them in full. */
+/** The data for the web page: a summary of every cluster and the details of one. */
 import { type Decision, type RuleFinding } from './decide';
 import { offSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
@@ -9,7 +9,7 @@ export interface Overview {
   /** ISO 8601, the leader's wall clock. */
   readonly at: string;
   readonly clusters: readonly ClusterSummary[];
-  /** null: none was asked for, or there is none of that name. */
+  /** Null if no cluster was requested or the requested one does not exist. */
   readonly cluster: ClusterDetail | null;
 }
 
@@ -18,7 +18,7 @@ export interface ClusterSummary {
   readonly phase: Phase;
   readonly primary: string | null;
   readonly servers: readonly ServerSummary[];
-  /** What is not as it should be, a sentence each. */
+  /** The messages of failed conditions and warnings. */
   readonly troubles: readonly string[];
 }
 
@@ -30,19 +30,19 @@ export type ServerSummary = Pick<
 export interface ClusterDetail extends Status {
   /** Newest last. */
   readonly events: readonly ClusterEvent[];
-  /** The change of role that is under way. */
+  /** The role change in progress. */
   readonly change: RoleChange | null;
   /** Standbys that commits wait for. */
   readonly synchronousStandbys: readonly string[];
   /** The off-site status as text; null if no off-site copy is configured. */
   readonly offSiteSummary: string | null;
-  /** What is being done now, in order, in words. */
+  /** Descriptions of the current decision's steps, in order. */
   readonly steps: readonly string[];
-  /** What the operator has found beside the decision. */
+  /** The findings of rules other than the deciding one. */
   readonly findings: readonly Pick<RuleFinding, 'rule' | 'because'>[];
 }
 
-/** `status` is null until the cluster has been looked at once. */
+/** `status` is null until the cluster has been observed for the first time. */
 export function summaryOf(name: string, status: Status | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
   const failed = status.conditions.filter((each) => each.status === 'False');
@@ -81,17 +81,20 @@ export function detailOf(
   };
 }
 
-/** What has become different; parts that are left out are as before. */
+/** An incremental update. Omitted fields are unchanged. */
 export interface OverviewChange {
   readonly at: string;
   readonly clusters?: readonly ClusterSummary[];
-  /** In full; null: there is none any more. */
+  /** Replaces the cluster details entirely; null if the cluster no longer exists. */
   readonly cluster?: ClusterDetail | null;
-  /** Parts of the same cluster. */
+  /** The changed fields, if the selected cluster is the same. */
   readonly parts?: Partial<ClusterDetail>;
 }
 
-/** Seldom more than a lag and what is left of a lease: of a cluster only its parts that differ are sent. */
+/**
+ * Computes an update with only the changed fields of the cluster. Usually only the lag and the
+ * remaining lease time change.
+ */
 export function overviewChange(before: Overview | null, after: Overview): OverviewChange {
   const { at, clusters, cluster } = after;
   if (before === null) return after;

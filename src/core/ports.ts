@@ -13,7 +13,7 @@ export interface StoredRecord<T> {
 
 /** Compare-and-set records on Swarm's Raft store (`POST /configs/{id}/update?version=N`). */
 export interface Store {
-  /** All there are; the value of one that cannot be read is null. */
+  /** Lists all records. An unreadable record has the value null. */
   list(): Promise<readonly StoredRecord<unknown>[]>;
   read<T>(name: string): Promise<StoredRecord<T> | null>;
   /** Throws OperatingError `stale` when the record exists already. */
@@ -22,25 +22,25 @@ export interface Store {
     value: T,
     labels?: Readonly<Record<string, string>>,
   ): Promise<StoredRecord<T>>;
-  /** Throws OperatingError `stale` when anybody has written since `record` was read. */
+  /** Throws OperatingError `stale` if the record was modified after `record` was read. */
   update<T>(record: StoredRecord<unknown>, value: T): Promise<StoredRecord<T>>;
   remove(record: StoredRecord<unknown>): Promise<void>;
 }
 
 export interface Swarm {
   /**
-   * What is seen is at least as new as the question; or as `sinceMs` (monotonic), where somebody has
-   * looked for all clusters since then.
+   * Returns an observation at least as recent as the call. If `sinceMs` (monotonic) is given, an
+   * observation of all clusters made since then may be reused.
    */
   observe(cluster: string, sinceMs?: number): Promise<SwarmSeen>;
-  /** Whether the container of one task has ended: a question that costs next to nothing. */
+  /** Whether a task's container has exited. This query is very cheap. */
   hasEnded(taskId: string): Promise<boolean>;
   apply(step: SwarmStep): Promise<void>;
   /** Calls back when a service, node, network, secret or config has changed; returns a stop function. */
   watch(changed: (what: { type: string; name: string }) => void): () => void;
 }
 
-/** Monotonic milliseconds; wall clock as ISO 8601; random ids. */
+/** A monotonic clock in milliseconds, and the wall clock. */
 export interface Clock {
   monotonicMs(): number;
   now(): Date;

@@ -1,7 +1,7 @@
 /**
- * What an instance manager and the leader say to each other. An instance reports what it is; the
- * answer says what it shall be. Both are whole pictures, never changes: any of them may be lost,
- * repeated or late, and the next one puts it right.
+ * The messages between instance managers and the leading operator. A report describes an instance's
+ * actual state, and the assignment in the response describes its desired state. Both are complete
+ * rather than incremental, so the next message corrects any that was lost, duplicated or delayed.
  */
 import type { Contents } from './postgres/contents';
 import type { SegmentRange } from './archive/inventory';
@@ -31,48 +31,64 @@ import type { TimelineLeft } from './replication/timelines';
 import { type WorkerReport } from './workers';
 
 /**
- * What an instance manager can be asked for, +1 with every task or order that earlier ones do not know: 2 is
- * `leaveUpstream`, 3 is `recloneFor`, 4 is `settings.endpoint`, 5 is `isHandedOver`,
- * 6 is `usesNextKey` and `endsAt`, 7 is `copiesOffSite`, 8 is `maySkip`, 9 is `through` and `idleSlots`, 10 is
- * `subscribersAwait` and `outdatedSlots`, 11 is `settings.logical`, 12 is `isRemote`, 13 is `idle` and `take-over`. An operator asks nobody for more
- * than he understands.
+ * The protocol version, incremented for every task or order that earlier instance managers do not
+ * support. The operator never requests a feature beyond the version that an instance reports.
+ *
+ * - 2: `leaveUpstream`
+ * - 3: `recloneFor`
+ * - 4: `settings.endpoint`
+ * - 5: `isHandedOver`
+ * - 6: `usesNextKey` and `endsAt`
+ * - 7: `copiesOffSite`
+ * - 8: `maySkip`
+ * - 9: `through` and `idleSlots`
+ * - 10: `subscribersAwait` and `outdatedSlots`
+ * - 11: `settings.logical`
+ * - 12: `isRemote`
+ * - 13: `idle` and `take-over`
  */
 export const PROTOCOL = 13;
-/** The first that clones a standby again whose data is there. */
+/** First version that can reclone a standby that still has data. */
 export const PROTOCOL_OF_RECLONE = 3;
-/** Copies off site. */
+/** First version that uploads to off-site storage. */
 export const PROTOCOL_OF_OFF_SITE = 7;
-/** The first that leaves a restored copy when the cluster is new, and so nobody can accept it. */
+/**
+ * First version that abandons a restored copy if the cluster was recreated, since the restore can
+ * then no longer be accepted.
+ */
 export const PROTOCOL_OF_GOING_BACK = 3;
 
-/** The first that tells endpoints where it is primary, and lets them look up passwords. */
+/** First version that announces the primary to endpoints and lets them look up passwords. */
 export const PROTOCOL_OF_ENDPOINTS = 4;
-/** The first that takes over from a primary that has stopped for it, whatever it has promised. */
+/**
+ * First version that can be promoted despite active promises if the old primary has shut down for
+ * the switchover.
+ */
 export const PROTOCOL_OF_HANDOVER = 5;
-/** The first that has two sets of keys while they are being changed. */
+/** First version that holds two sets of keys during a rotation. */
 export const PROTOCOL_OF_KEYS = 6;
-/** The first that can follow its successor while that one is being promoted. */
+/** First version in which an old primary can follow its successor during the promotion. */
 export const PROTOCOL_OF_FOLLOWING = 6;
-/** The first one whose primaries make the roles and databases of the spec. */
+/** First version that creates the roles and databases declared in the spec. */
 export const PROTOCOL_OF_DATABASES = 4;
-/** The first whose primaries go on without the promise of every peer. */
+/** First version in which a primary does not need a promise from every peer. */
 export const PROTOCOL_OF_SKIPPING = 8;
-/** The first that streams from another standby. */
+/** First version that can stream from another standby. */
 export const PROTOCOL_OF_CASCADING = 9;
-/** The first that looks after logical replication slots. */
+/** First version that manages logical replication slots. */
 export const PROTOCOL_OF_SLOTS = 10;
-/** The first one whose primaries make publications and subscriptions. */
+/** First version that creates publications and subscriptions. */
 export const PROTOCOL_OF_LOGICAL = 11;
-/** The first that tries a restore from the copy off site. */
+/** First version that can run a restore drill from the off-site copy. */
 export const PROTOCOL_OF_REMOTE_TRIALS = 12;
 
-/** Time between two heartbeats when nothing happens. */
+/** The heartbeat interval when nothing changes. */
 export const HEARTBEAT_MS = 1000;
-/** A report older than this is not a fact any more: its server is `unknown`. */
+/** A report older than this is stale, and its server's state is `unknown`. */
 export const REPORT_AGE_MAX_MS = 3500;
-/** An instance waits this long for an answer before it asks the other operators, too. */
+/** How long an instance manager waits for a response before also trying the other operators. */
 export const HEARTBEAT_TIMEOUT_MS = 1500;
-/** So long an answer may still come: what is left of its lease is as good as that of a new one. */
+/** How long a late response is still accepted. The remainder of its lease is valid. */
 export const HEARTBEAT_LATE_MS = 3500;
 /** A watch is answered after this long even when nothing changed. */
 export const WATCH_TIMEOUT_MS = 20_000;
@@ -82,141 +98,156 @@ export const WATCH_TIMEOUT_MS = 20_000;
 export interface Report {
   readonly cluster: string;
   readonly server: string;
-  /** Random, one per start of the instance manager. */
+  /** A random id, generated at each start of the instance manager. */
   readonly bootId: string;
-  /** The `PROTOCOL` of its program; absent: 1. */
+  /** The instance manager's `PROTOCOL`; absent means 1. */
   readonly protocol?: number;
-  /** +1 per report of a boot; a report that is not newer is ignored. */
+  /** Incremented for each report of a boot. Duplicate and out-of-order reports are ignored. */
   readonly sequence: number;
   /**
-   * The assignment that this instance is acting on; null until the first one. With the task, since
-   * "stopped" is a fact to build on only from an instance that has been told to stop: one that was
-   * not may be starting PostgreSQL again while its report is on the way.
+   * The assignment that this instance is acting on; null until the first one. The task is included
+   * because "stopped" is reliable only from an instance that was told to stop. Any other instance
+   * may be restarting PostgreSQL while its report is in transit.
    */
   readonly obeys: {
     readonly leaderEpoch: number;
     readonly term: number;
     readonly task: Task['kind'];
-    /** What a primary lives under, as it has understood it. */
+    /** The contract that the primary has adopted. */
     readonly contract: Contract | null;
-    /** The positions and the state in this report were looked at after this was asked for. */
+    /** The LSNs and state in this report were observed after this roll call was received. */
     readonly rollCall: string | null;
   } | null;
-  /** Swarm's task of this container; null outside of Swarm. */
+  /** The Swarm task id of this container; null outside Swarm. */
   readonly taskId: string | null;
-  /** It will not be promoted for this long: promised to the primary, or it has only just started. */
+  /** How much longer the server refuses promotion, because of a promise or a recent start. */
   readonly promiseLeftMs: number | null;
-  /** Told by Swarm to end: it wants to hand the role of primary over before it stops. */
+  /** Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
-  /** The last restart of PostgreSQL that was asked for and is done. */
+  /** The id of the last completed restart request. */
   readonly restartedFor: string | null;
-  /** The request for which its data was last cloned again; absent: none is known. */
+  /** The id of the last completed reclone request; absent if none is known. */
   readonly reclonedFor?: string;
-  /** Of a primary: a person has given the owner another password; absent: it has not looked yet. */
+  /** Primary only: whether a user has changed the owner's password; absent until checked. */
   readonly isPasswordChanged?: boolean;
-  /** Of a primary: the roles and databases of the spec; absent: there are none, or it cannot make them. */
+  /** Primary only: the declared roles and databases; absent if none, or if unsupported. */
   readonly declared?: DeclaredReport;
-  /** Of a primary: its publications and subscriptions; absent: there are none, or it cannot make them. */
+  /** Primary only: the publications and subscriptions; absent if none, or if unsupported. */
   readonly logical?: LogicalReport;
-  /** What this server's WAL held that the new primary's has not, measured when it rejoined. */
+  /** The WAL that this server had and the new primary lacks, measured when it rejoined. */
   readonly divergence: Divergence | null;
-  /** It was primary in this term, and has verified that the new primary has all of its commits. */
+  /**
+   * A term in which this server was primary, and for which it has verified that the new primary has
+   * all of its commits.
+   */
   readonly losslessTerm?: number;
   /**
-   * From here on it has replayed WAL that its upstream never wrote, whatever its position says. Absent:
-   * nothing is known of it.
+   * The LSN from which the standby replayed WAL that its upstream never wrote, which makes its
+   * reported LSNs unreliable. Absent if no such WAL was detected.
    */
   readonly strayLsn?: Lsn;
-  /** The standby from which it takes its WAL, if anything comes; absent: the primary, or nobody. */
+  /**
+   * The standby configured as upstream, whether or not WAL is arriving. Absent if the upstream is
+   * the primary or there is none.
+   */
   readonly follows?: string;
   readonly volume: VolumeReport;
   readonly postgres: PostgresReport;
-  /** What it does not do of the settings that it was given; absent: an earlier version. */
+  /** The assigned settings that are not in effect; absent in earlier versions. */
   readonly settings?: SettingsReport;
-  /** Long work under way, in words with a figure: `cloning from pg1, 120 of 300 MB`. */
+  /** Progress of a long-running operation, such as `cloning from pg1, 120 of 300 MB`. */
   readonly busy: string | null;
-  /** What keeps the instance from doing what it was told; it goes on trying, ever less often. */
+  /** Why the instance cannot carry out its assignment. It keeps retrying with backoff. */
   readonly problem: Problem | null;
   /** The last change for which a CHECKPOINT has been completed. */
   readonly checkpointedFor: string | null;
-  /** Its own on the cluster's network; absent while it is not known. */
+  /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
-  /** Whoever asks its PostgreSQL for TLS gets it; absent: an earlier version, or an image without OpenSSL. */
+  /**
+   * PostgreSQL accepts TLS connections. Absent in earlier versions and in images without OpenSSL.
+   */
   readonly isEncrypted?: true;
-  /** Why the certificate of the spec is not used; absent: it is, or there is none. */
+  /** Why the certificate in the spec is not in use; absent if it is, or if none is configured. */
   readonly certificateProblem?: string;
   /** When the certificate of `tls.secret` expires (ISO 8601); absent if none is in use. */
   readonly certificateExpiresAt?: string;
   /** The enabled background workers; absent in reports of versions before 0.3.0. */
   readonly workers?: readonly WorkerReport[];
-  /** Room in the data volume, running or not; null until it was seen. */
+  /** Disk space of the data volume, even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
-  /** Absent: it does not copy off site. */
+  /** Absent unless this server uploads the off-site copy. */
   readonly remote?: RemoteReport;
-  /** null while there is no archive: nothing to archive yet. */
+  /** Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
-  /** The order that it has, or had last. */
+  /** The state of the current or most recent backup order. */
   readonly backup: BackupWork | null;
-  /** The dump that it was told to load last; absent: none, or a version that cannot. */
+  /** The state of the most recent dump load; absent if none, or if unsupported. */
   readonly load?: LoadWork | null;
-  /** What its archive volume holds, oldest first. */
+  /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
-  /** The restore on a copy that it was told to make, or was told last. */
+  /** The state of the current or most recent restore drill or preview. */
   readonly rehearsal: TrialWork | null;
-  /** What it has found out about the point that it was asked for, or was asked for last. */
+  /** The result of checking the current or most recent recovery target. */
   readonly prospect: RestoreProspect | null;
-  /** A restored copy is in the place of its data, and the data from before beside it. */
+  /** Set while a restored copy replaces the server's data and the original is kept beside it. */
   readonly restored: RestoreProgress | null;
-  /** What it sees of the data that is in another server's folder; absent: it has not looked, or need not. */
+  /**
+   * This server's view of the data in another server's shared-storage folder; absent if not checked
+   * yet or not applicable.
+   */
   readonly shared?: SharedReport;
-  /** Absent: its databases were not looked into yet, or by no version that does. */
+  /** Absent until the databases have been inspected, and in earlier versions. */
   readonly contents?: Contents;
-  /** Absent: it has none, nobody has looked yet, or an earlier version. */
+  /** Absent if there are no logical slots, before the first check, and in earlier versions. */
   readonly logicalSlots?: readonly LogicalSlotReport[];
-  /** Slots of standbys for which its subscribers wait, or will; absent: they wait for nobody. */
+  /**
+   * The standby slots that logical subscribers wait for, now or after promotion; absent if none.
+   */
   readonly subscribersAwait?: readonly string[];
-  /** Its newest, oldest first; absent: there was none since this boot, or an earlier version. */
+  /**
+   * Recent interruptions, oldest first. Absent if none since this boot, and in earlier versions.
+   */
   readonly interruptions?: readonly Interruption[];
 }
 
-/** PostgreSQL has ended, or has ended every session, and nobody had asked for it. */
+/** An unrequested exit of PostgreSQL, or termination of all its sessions. */
 export interface Interruption {
-  /** Used for no other one. */
+  /** A unique id. */
   readonly id: string;
   readonly reason: InterruptionReason;
-  /** What follows `PostgreSQL on pg1`: `was stopped: …`. */
+  /** Completes a sentence that begins `PostgreSQL on pg1`, for example `was stopped: …`. */
   readonly message: string;
 }
 
 export type InterruptionReason =
-  /** Neither a leader nor enough peers had confirmed the lease in time. */
+  /** Neither the leading operator nor enough peers renewed the lease in time. */
   | 'LeaseEnded'
-  /** The process was gone that would have ended PostgreSQL with its lease. */
+  /** The guard process, which kills PostgreSQL when the lease expires, had exited. */
   | 'GuardGone'
-  /** The instance manager hung at the end of the lease. */
+  /** The instance manager was unresponsive when the lease expired. */
   | 'ManagerHung'
-  /** The postmaster ended by itself. */
+  /** The postmaster exited unexpectedly. */
   | 'Crashed'
-  /** One of its processes crashed, and PostgreSQL ended all sessions for that. */
+  /** A PostgreSQL process crashed, so the postmaster terminated all sessions. */
   | 'SessionsEnded'
-  /** Its container or its machine ended without a shutdown. */
+  /** The container or machine stopped without a PostgreSQL shutdown. */
   | 'NotShutDown';
 
 export interface DeclaredReport {
-  /** They were made, or refused, as the spec has them now. */
+  /** All roles and databases in the current spec have been applied or rejected. */
   readonly isDone: boolean;
-  /** What does not work, in PostgreSQL's words; null: all is as declared. */
+  /** PostgreSQL's error message; null if everything matches the spec. */
   readonly problem: string | null;
-  /** Roles to which a person has given another password. */
+  /** The roles whose password a user has changed. */
   readonly passwordsChanged: readonly string[];
-  /** The logins that were made, as JSON; absent: none. */
+  /** The logins that were applied, as JSON; absent if none. */
   readonly loginsDone?: string;
 }
 
 export interface LogicalReport {
-  /** They were made, or refused, as the spec has them now. */
+  /** All publications and subscriptions in the current spec have been applied or rejected. */
   readonly isDone: boolean;
-  /** Of a publication, or of what the spec has no more; null: there is none. */
+  /** An error concerning a publication or an object removed from the spec; null if none. */
   readonly problem: string | null;
   /** Published tables that lack a replica identity: their number, and the first few names. */
   readonly withoutIdentity?: { readonly count: number; readonly names: readonly string[] };
@@ -224,70 +255,75 @@ export interface LogicalReport {
   readonly subscriptions: readonly {
     readonly name: string;
     readonly database: string;
-    /** Absent: it is not made yet, or an earlier version. */
+    /** Absent until the subscription is created, and in earlier versions. */
     readonly oid?: number;
     readonly tables: number;
-    /** So many of them have every row from before. */
+    /** The number of tables whose initial copy is complete. */
     readonly copied: number;
-    /** By the copies that are under way. */
+    /** Bytes transferred by the table copies in progress. */
     readonly copiedBytes: number;
-    /** WAL of the publisher that has not arrived; null: not known. */
+    /** Publisher WAL not yet received; null if unknown. */
     readonly lagBytes: number | null;
-    /** Changes that could not be applied, and copies that failed; each is tried again. */
+    /** The number of apply and table copy errors. Both are retried. */
     readonly errors: number;
-    /** Why changes do not arrive; null: they do. */
+    /** Why changes are not being replicated; null if replication works. */
     readonly problem: string | null;
   }[];
 }
 
 export interface SettingsReport {
-  /** Limits of a standby that it takes over with the next restart, once its primary has them so low. */
+  /**
+   * Lowered limits that a standby applies at its next restart, once the primary has applied them.
+   */
   readonly heldBack: readonly string[];
-  /** PostgreSQL did not start with them, and runs with those from before. */
+  /** PostgreSQL failed to start with the new settings and is running with the previous ones. */
   readonly refused: Problem | null;
-  /** The spec whose settings it has been told; null: it is about to be. Absent: nobody knows. */
+  /**
+   * The spec generation whose settings were passed to PostgreSQL; null while that is pending,
+   * absent if unknown.
+   */
   readonly generation?: number | null;
 }
 
-/** How the archiving of this server's WAL goes on. */
+/** The status of WAL archiving on this server. */
 export interface ArchiveReport {
   /** The WAL file that was archived last, and when (ISO 8601). */
   readonly last: {
     readonly file: string;
     readonly at: string;
-    /** Where the WAL in it ends; absent when it is no whole segment. */
+    /** The end LSN of the file; absent unless it is a complete segment. */
     readonly endLsn?: Lsn;
   } | null;
   readonly failure: ArchiveFailure | null;
-  /** Files that PostgreSQL has handed over and that are not archived yet. */
+  /** The number of files that PostgreSQL has marked ready and that are not archived yet. */
   readonly waiting: number;
-  /** Archiving was paused by a person, for so long still. */
+  /** The remaining time of a user-requested archiving pause. */
   readonly pausedLeftMs: number | null;
-  /** Room in the archive volume; null when it could not be seen. */
+  /** Disk space of the archive volume; null if it could not be measured. */
   readonly room: VolumeSpace | null;
-  /** null until it was looked for. */
+  /** The recovery window; null until it has been computed. */
   readonly window: WindowReport | null;
-  /** For how long the server has had WAL that is not in it; 0: it has everything. Absent: an earlier version. */
+  /** How long the server has had unarchived WAL; 0 if it has none. Absent in earlier versions. */
   readonly behindMs?: number;
 }
 
 export interface SharedReport {
-  /** Of the data; null: there is none. */
+  /** The volume id of the data; null if there is no data. */
   readonly volumeId: string | null;
-  /** A copy shares its blocks, and so takes no time. */
+  /** The file system can share blocks between copies, so copying is almost instant. */
   readonly canClone: boolean;
   readonly bytes: number;
-  /** Why it could not be copied; absent: it could. */
+  /** Why the data cannot be copied; absent if it can. */
   readonly problem?: string;
 }
 
-/** How the copy off site goes on, by the server that makes it. */
+/** The status of the off-site copy, reported by the server that uploads it. */
 export interface RemoteReport {
-  /** WAL files and backups that are not there yet; null: not known yet. */
+  /** The number of WAL files and backups awaiting upload; null if not known yet. */
   readonly waiting: number | null;
-  /** Since the oldest WAL of them was archived; null: all of it is there. */
+  /** Time since the oldest WAL awaiting upload was archived; null if all WAL is uploaded. */
   readonly behindMs: number | null;
-  /** Backups that are there. */
+  /** The number of backups stored off-site. */
   readonly backups: number;
   /** Absent until the store has been listed, and in reports of versions before 0.3.0. */
   readonly store?: StoreReport;
@@ -296,16 +332,16 @@ export interface RemoteReport {
 
 export interface ArchiveFailure extends Problem {
   readonly file: string;
-  /** Since the first attempt that failed. */
+  /** Time since the first failed attempt. */
   readonly forMs: number;
 }
 
 export type VolumeReport =
-  /** Nothing but our own lock in it. */
+  /** The volume contains only pgswarm's lock file. */
   | { readonly kind: 'empty' }
-  /** Ours, complete. */
+  /** The volume contains a complete data directory created by pgswarm. */
   | { readonly kind: 'tagged'; readonly tag: VolumeTag }
-  /** Something is in it that pgswarm has not put there for this server. */
+  /** The volume contains files that pgswarm did not create for this server. */
   | { readonly kind: 'foreign'; readonly detail: string }
   /** Wrong owner, read-only, or another I/O error. */
   | { readonly kind: 'unusable'; readonly detail: string };
@@ -318,15 +354,18 @@ export interface VolumeTag {
   readonly volumeId: string;
 }
 
-/** What `pg_controldata` says of a data directory that is not running. */
+/** The output of `pg_controldata` for a stopped server. */
 export interface ControlData {
   readonly systemIdentifier: string;
   readonly timeline: number;
   /** `shut down`, `shut down in recovery`, `in production`, `in archive recovery`, … */
   readonly clusterState: string;
-  /** REDO position of the latest checkpoint; after a clean stop of a primary the shutdown checkpoint's own. */
+  /**
+   * The REDO LSN of the latest checkpoint. After a clean shutdown of a primary, this is the LSN of
+   * the shutdown checkpoint itself.
+   */
   readonly checkpointLsn: Lsn;
-  /** Furthest position known to be in this directory's WAL. */
+  /** The highest LSN known to be in this data directory's WAL. */
   readonly endLsn: Lsn;
 }
 
@@ -335,14 +374,14 @@ export type PostgresReport =
       readonly state: 'stopped';
       /** null when there is no data directory. */
       readonly control: ControlData | null;
-      /** Whether it would start as a standby: `standby.signal` is there. */
+      /** Whether `standby.signal` exists, so that PostgreSQL would start as a standby. */
       readonly standbySignal: boolean;
     }
-  /** `unknown`: it runs, but does not answer. */
+  /** `unknown` means that PostgreSQL is running but not responding. */
   | { readonly state: 'stopping' | 'unknown' }
   | {
       readonly state: 'starting';
-      /** WAL that a crash recovery has to replay first; null when it is no crash, or not known. */
+      /** The WAL that crash recovery must replay; null if there was no crash or it is unknown. */
       readonly recoveryBytes: number | null;
     }
   | PrimaryReport
@@ -357,18 +396,21 @@ export interface PrimaryReport {
   readonly standbys: readonly StreamingStandby[];
   /** `synchronous_standby_names`; null for a second after a start or a reload. */
   readonly syncNames: string | null;
-  /** Surely all of PostgreSQL has them in force; while a checkpoint is busy that is not known. */
+  /**
+   * All PostgreSQL processes are known to have applied `syncNames`. This cannot be confirmed during
+   * a busy checkpoint.
+   */
   readonly isSyncInForce: boolean;
-  /** The declared database and its owner are there; absent: nobody has looked. */
+  /** Whether the declared database and its owner exist; absent if not checked. */
   readonly isProvided?: boolean;
   readonly pendingRestart: readonly string[];
-  /** Room in the data volume; absent when it could not be seen. */
+  /** Free space in the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
-  /** Absent: an earlier version. */
+  /** Absent in earlier versions. */
   readonly connections?: Connections;
 }
 
-/** Of clients; superusers get in beyond `allowed`. */
+/** Client connection counts. Superusers can connect beyond `allowed`. */
 export interface Connections {
   readonly used: number;
   readonly allowed: number;
@@ -381,9 +423,9 @@ export interface StreamingStandby {
   readonly sentLsn: Lsn | null;
   readonly flushedLsn: Lsn | null;
   readonly replayedLsn: Lsn | null;
-  /** This and the following are absent: an earlier version. */
+  /** This field and the following ones are absent in earlier versions. */
   readonly writtenLsn?: Lsn | null;
-  /** How long recent WAL took until the standby had written, flushed and replayed it; null: not measured lately. */
+  /** The standby's write, flush and replay lag; null if not measured recently. */
   readonly writeDelayMs?: number | null;
   readonly flushDelayMs?: number | null;
   readonly replayDelayMs?: number | null;
@@ -392,35 +434,35 @@ export interface StreamingStandby {
 
 export interface StandbyReport {
   readonly state: 'standby';
-  /** It accepts no connections (`hot_standby = off`): what is known is from its files. */
+  /** The standby accepts no connections (`hot_standby = off`), so its state is read from files. */
   readonly isWarm?: true;
   readonly systemIdentifier: string;
   readonly timeline: number;
   /**
-   * null while it has not read all of its own WAL since it was started: nobody knows yet how far it is.
-   * An earlier version says then how far it has replayed.
+   * Null until the standby has read all its local WAL after startup, because its final LSN is
+   * unknown until then. Earlier versions report the replay LSN during that time.
    */
   readonly receivedLsn: Lsn | null;
   readonly replayedLsn: Lsn;
-  /** The furthest end of the upstream's WAL that it has heard of since PostgreSQL was started. */
+  /** The highest end-of-WAL LSN that the upstream has announced since PostgreSQL started. */
   readonly upstreamLsn: Lsn | null;
-  /** Why its replay stands still, and what ends that; absent: it does not, or nobody can tell. */
+  /** Why replay is blocked and how to resume it; absent if it is not known to be blocked. */
   readonly heldBy?: string;
-  /** From `pg_stat_wal_receiver`; null when it does not run. */
+  /** From `pg_stat_wal_receiver`; null if no WAL receiver is running. */
   readonly receiver: { readonly status: string; readonly host: string } | null;
-  /** Who streams from it; absent: nobody, or an earlier version. */
+  /** The standbys that stream from this one. Absent if none, and in earlier versions. */
   readonly standbys?: readonly StreamingStandby[];
   readonly pendingRestart: readonly string[];
-  /** Room in the data volume; absent when it could not be seen. */
+  /** Free space in the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
-  /** Absent: an earlier version. */
+  /** Absent in earlier versions. */
   readonly connections?: Connections;
 }
 
 export interface Problem {
-  /** Stable word for conditions: `PortInUse`, `DataVolumeFull`, `CloneFailed`, `StartFailed`, … */
+  /** A stable condition reason, such as `PortInUse`, `DataVolumeFull` or `CloneFailed`. */
   readonly reason: string;
-  /** What was attempted, on what, why it failed, what to do. */
+  /** States the operation, the affected object, the cause of the failure and the remedy. */
   readonly message: string;
 }
 
@@ -432,21 +474,21 @@ export interface Divergence {
   readonly fromLsn: Lsn;
   readonly toLsn: Lsn;
   readonly bytes: number;
-  /** Committed transactions in it. */
+  /** The number of committed transactions in the diverged WAL. */
   readonly transactions: number;
-  /** ISO 8601, of the first and the last commit; null without one. */
+  /** The times of the first and last commit (ISO 8601); null if there are no commits. */
   readonly firstCommitAt: string | null;
   readonly lastCommitAt: string | null;
-  /** Folder in the data volume into which the WAL was put aside. */
+  /** The directory in the data volume where the diverged WAL is preserved. */
   readonly keptIn: string;
 }
 
-/** What an archive volume has of one database's WAL. */
+/** The WAL that an archive volume holds for one database cluster. */
 export interface ArchiveHoldings {
   readonly systemIdentifier: string;
-  /** Whole segments. */
+  /** Complete segments only. */
   readonly ranges: readonly SegmentRange[];
-  /** The history of every timeline of which the archive has one. */
+  /** The archived timeline histories, keyed by timeline. */
   readonly histories: Readonly<Record<number, readonly TimelineLeft[]>>;
 }
 
@@ -455,83 +497,87 @@ export interface ArchiveHoldings {
 export interface Assignment {
   readonly cluster: string;
   readonly server: string;
-  /** An instance ignores an assignment with an older epoch or term than the last it has obeyed. */
+  /** An instance ignores an assignment whose epoch or term is older than the last it accepted. */
   readonly leaderEpoch: number;
   readonly term: number;
   readonly task: Task;
   readonly settings: InstanceSettings;
-  /** Of the spec that the settings are from; absent: an operator that does not say it. */
+  /** The spec generation from which the settings derive; absent from earlier operators. */
   readonly generation?: number;
-  /** Length of the leases in this cluster; an instance that has just started waits as long. */
+  /** The cluster's lease duration. An instance refuses promotion for this long after startup. */
   readonly ttlMs: number;
   /**
-   * Look anew and report it with this id. Until it is taken back the instance gives no promise to
-   * the primary: whoever counts the votes must be sure that no one changes his mind.
+   * Asks the instance to observe its state again and report it with this id. Until the roll call is
+   * withdrawn, the instance gives the primary no promises, so that the operator can rely on the
+   * answer.
    */
   readonly rollCall: string | null;
   /**
-   * A standby takes WAL from nobody, from before it answers the roll call until this is taken back: so
-   * what it says is final, and the old primary has nothing confirmed by it, whatever runs there.
-   * Absent: it goes on as it is; so do earlier versions.
+   * The standby must stop receiving WAL from any source before it answers the roll call, until this
+   * flag is withdrawn. Its reported LSN is then final, and it acknowledges no commits even if the
+   * old primary is still running. If absent, replication continues. Earlier versions ignore the
+   * flag.
    */
   readonly leaveUpstream?: true;
-  /** Host names and addresses under which clients connect to it; absent: nobody says. */
+  /** The host names and addresses that clients use to connect to this server; absent if unknown. */
   readonly names?: readonly string[];
-  /** Every other server of the spec: their archives and this one's complete each other. */
+  /** The other servers in the spec. Servers fill gaps in their archives from one another. */
   readonly others: readonly string[];
-  /** A backup to be taken, once. */
+  /** A backup to take once. */
   readonly backup: BackupOrder | null;
-  /** A restore on a copy to be made, once; a preview is kept as long as it is wanted. */
+  /** A restore drill or preview to run once. A preview is kept while the order is present. */
   readonly rehearsal: TrialOrder | null;
-  /** A point in time: whether this server's archive leads there. */
+  /** A recovery target whose reachability the server should check against its archive. */
   readonly prospect: RestoreWish | null;
-  /** A dump to be loaded, once. */
+  /** A dump to load once. */
   readonly load?: LoadOrder | null;
-  /** Time between reports: shorter while a change of role waits for this instance. */
+  /** The report interval, which is shorter while a role change is waiting for this instance. */
   readonly reportEveryMs: number;
-  /** It copies its archive off site, to where its settings say; absent: another server does, or nobody. */
+  /** Set only for the server that uploads its archive to the configured off-site destination. */
   readonly copiesOffSite?: true;
 }
 
 export type Task =
-  /** Start nothing, stop nothing that runs as a standby; a primary that runs is left alone. */
+  /** Do not start PostgreSQL, but leave a running primary or standby alone. */
   | { readonly kind: 'wait'; readonly because: string }
-  /** Fill an empty volume, tag it with this id, do not start: by `initdb`, or from an archive. */
+  /**
+   * Populate an empty volume with `initdb` or from an archive, and tag it. Do not start PostgreSQL.
+   */
   | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: RestoreOrder }
-  /** Clone into an empty volume, tag it with this id, do not start. */
+  /** Clone into an empty volume and tag it. Do not start PostgreSQL. */
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
-  /** Run and accept writes: start, or promote what runs as a standby. */
+  /** Accept writes, by starting PostgreSQL or promoting a running standby. */
   | {
       readonly kind: 'primary';
-      /** Slots that must exist; other slots of ours that are inactive are dropped. */
+      /** Slots that must exist. Other inactive pgswarm slots are dropped. */
       readonly slots: readonly string[];
       /**
-       * Those of them whose standbys follow another one: they are moved on as those standbys get on, and keep
-       * no rows. Absent: none.
+       * The subset of `slots` that belongs to cascading standbys; absent if none. These slots are
+       * advanced as the standbys progress and do not hold back vacuum.
        */
       readonly idleSlots?: readonly string[];
-      /** Do a CHECKPOINT for this change, once, and report it. */
+      /** Run one CHECKPOINT for this id and report its completion. */
       readonly checkpointFor: string | null;
-      /** PostgreSQL is stopped after that CHECKPOINT; absent: it goes on. */
+      /** Set if PostgreSQL will be stopped after that CHECKPOINT. */
       readonly isAboutToStop?: true;
       /** null: no lease is needed (`failover.mode: manual`). */
       readonly contract: Contract | null;
       readonly sync: SyncSet | null;
-      /** Restart PostgreSQL for this request, once, and report it. */
+      /** Restart PostgreSQL once for this request and report its completion. */
       readonly restartFor: string | null;
       /**
-       * The old primary has stopped for this one, and stays so: what was promised to it holds nobody up.
-       * Absent also where that is not certain.
+       * Set only if the old primary is known to have shut down for this switchover and to stay
+       * down. Promises given to it then do not delay the promotion.
        */
       readonly isHandedOver?: true;
       /**
-       * Slots of standbys that must have a change before logical subscribers get it; null: the spec wants no copies
-       * of logical slots. Absent: the leader knows of none.
+       * The slots of the standbys that must receive a change before logical subscribers do. Null if
+       * the spec disables slot synchronization; absent if the operator knows of no failover slots.
        */
       readonly subscribersAwait?: readonly string[] | null;
       /**
-       * The restore that was accepted: its copy is the data now. Any other gives way to the data
-       * from before.
+       * The id of the accepted restore, whose copy becomes the server's data. Any other restored
+       * copy is replaced by the original data.
        */
       readonly accepted?: string;
     }
@@ -541,41 +587,56 @@ export type Task =
       readonly upstream: Upstream;
       /** Slots that are mirrored here, so that none is lost when this server is promoted. */
       readonly slots: readonly string[];
-      /** In force from the first commit after a promotion, and without effect before. */
+      /** Has no effect on a standby, but applies from the first commit after a promotion. */
       readonly sync: SyncSet | null;
-      /** The same for subscribers; with a list the server has copies of the primary's slots, too. */
+      /**
+       * Likewise applies after a promotion. A list also enables synchronization of the primary's
+       * logical slots.
+       */
       readonly subscribersAwait?: readonly string[] | null;
-      /** Logical slots from its time as primary that are in the way of newer copies; absent: none. */
+      /**
+       * Logical slots left from this server's time as primary that block slot synchronization;
+       * absent if none.
+       */
       readonly outdatedSlots?: readonly string[];
       readonly restartFor: string | null;
-      /** Replace the data by a new copy of the upstream for this request, once, and report it. */
+      /** Reclone from the upstream once for this request and report its completion. */
       readonly recloneFor?: string;
       /**
-       * It was the primary, and the upstream has taken over where its WAL ends, which is here. Absent, or with
-       * another end: who was primary compares itself first.
+       * For the old primary of a switchover, the LSN at which the new primary took over. If this is
+       * absent or the local WAL ends elsewhere, a former primary first checks for divergence.
        */
       readonly endsAt?: Lsn;
-      /** The primary is changing, until commits are answered again: what saves time then is to be done. */
+      /**
+       * Set during a role change until commits are acknowledged again. Enables optimisations that
+       * shorten write downtime.
+       */
       readonly isRoleChanging?: true;
     }
-  /** Run on a copy that was brought up to a point, apart from everybody; set the data aside. */
+  /** Set the data aside and run in isolation on a copy restored to the recovery target. */
   | { readonly kind: 'restored'; readonly order: RestoreWish }
   /**
-   * Shared storage: the data is another server's. Do not run; when the own copy is outdated, remove it.
+   * Shared storage: another server holds the data. Stay stopped, and remove this server's copy if
+   * it is outdated.
    */
   | { readonly kind: 'idle'; readonly holder: string; readonly isOutdated?: true }
-  /** Shared storage: copy the data from that server's folder, tag it with this id, do not start. */
+  /**
+   * Shared storage: copy the data from the folder of `from` and tag it. Do not start PostgreSQL.
+   */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
-  /** Be stopped, orderly, and report where the WAL ends. */
+  /** Shut down cleanly, stay stopped, and report the end of WAL. */
   | { readonly kind: 'stop'; readonly because: string };
 
-/** Under what a primary may accept writes. */
+/** The conditions under which a primary may accept writes. */
 export interface Contract {
-  /** Longest lease, and longest promise. */
+  /** The maximum duration of a lease or promise. */
   readonly ttlMs: number;
-  /** Servers that may be promoted, and are asked for promises when no leader answers. Sorted. */
+  /**
+   * The servers that may be promoted, sorted. The primary asks them for promises when no leading
+   * operator responds.
+   */
   readonly peers: readonly string[];
-  /** So many of the peers need not promise; absent: all of them must. */
+  /** The number of peers whose promise is not required; absent means 0. */
   readonly maySkip?: number;
 }
 
@@ -585,50 +646,50 @@ export interface SyncSet {
   readonly names: readonly string[];
 }
 
-/** The answer to a heartbeat. */
+/** The response to a heartbeat. */
 export interface HeartbeatAnswer {
   readonly assignment: Assignment;
-  /** The primary may accept writes for this long after it has sent its report; null: no lease. */
+  /** How long the primary may accept writes, from when it sent the report; null grants no lease. */
   readonly leaseMs: number | null;
-  /** How far each standby's WAL is on disk, as the primary has last reported; to advance slots. */
+  /** The last reported flush LSN of each server, used to advance slots. */
   readonly positions: Readonly<Record<string, Lsn>>;
-  /** Nothing is to be archived for this long; null: archiving goes on. */
+  /** How long archiving must stay paused; null if it is not paused. */
   readonly archivePauseMs: number | null;
   /** Sent only to the server that uploads the off-site copy, since 0.3.0. */
   readonly offSite?: UploadContext;
-  /** What time it is for the leader, in ISO 8601; absent: an earlier version. */
+  /** The leading operator's wall-clock time (ISO 8601); absent in earlier versions. */
   readonly now?: string;
   /**
-   * When it was given, by the monotonic clock of the leader: answers can overtake each other. Absent: an earlier
-   * version, which answers reports only.
+   * When the response was created, on the leading operator's monotonic clock, because responses can
+   * arrive out of order. Absent in earlier versions, which respond only to reports.
    */
   readonly atMs?: number;
 }
 
-/** Where a server's PostgreSQL is. */
+/** The network location of a server's PostgreSQL. */
 export interface Place {
   readonly server: string;
   /** Docker host name on the cluster's network. */
   readonly host: string;
-  /** Where it is by its own word; absent: whoever connects looks the name up. */
+  /** The address that the server reported. If absent, the client resolves `host`. */
   readonly address?: string;
-  /** It offers TLS, for certain: nothing is sent to it without. */
+  /** The server is known to support TLS, so connections to it must use TLS. */
   readonly isEncrypted?: true;
   readonly port: number;
 }
 
-/** The primary: what a standby has is compared with it, rewound to it, and cloned from it. */
+/** The primary, which a standby uses for divergence checks, rewinds and clones. */
 export interface Upstream extends Place {
-  /** The standby that passes its WAL on: the stream comes from there. Absent: from the primary itself. */
+  /** The standby to stream from; absent to stream directly from the primary. */
   readonly through?: Place;
-  /** This instance's own slot, on whoever it streams from; null: it does not stream, the archives feed it. */
+  /** This standby's slot on the server it streams from; null if it replays only archived WAL. */
   readonly slot: string | null;
   readonly systemIdentifier: string;
 }
 
 /** The part of the spec from which an instance renders its configuration. */
 export interface InstanceSettings {
-  /** Major version of PostgreSQL that the spec names; absent: an operator that does not say it. */
+  /** The PostgreSQL major version in the spec; absent from earlier operators. */
   readonly version?: number;
   readonly parameters: Readonly<Record<string, string>>;
   readonly hba: readonly string[];
@@ -636,41 +697,53 @@ export interface InstanceSettings {
   readonly database: string;
   readonly owner: string;
   readonly archive: ArchiveSpec;
-  /** Nobody waits for whole segments: none is closed before it is full. Absent: `archive.timeoutMs` counts. */
+  /**
+   * No standby needs complete segments, so segments are not switched until they are full. If
+   * absent, `archive.timeoutMs` applies.
+   */
   readonly leavesSegmentsOpen?: true;
   readonly retention: RetentionSpec;
-  /** Absent while it is primary. */
+  /** The delayed-standby settings; absent while the server is primary. */
   readonly late?: LateSpec;
-  /** Nobody but the superuser, in the container, may connect. */
+  /** Only the superuser may connect, and only from inside the container. */
   readonly isIsolated?: true;
-  /** Of the spec, beside the owner and his database; absent: none. */
+  /** The declared roles and databases other than the owner and its database; absent if none. */
   readonly roles?: readonly RoleSpec[];
   readonly databases?: readonly DatabaseSpec[];
-  /** Absent: an operator that does not know them, and nothing is taken away. */
+  /** Absent from earlier operators, in which case no publication or subscription is dropped. */
   readonly logical?: LogicalSettings;
-  /** Roles whose password was changed by `pgswarm password`; absent: none. */
+  /** Roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: Logins;
-  /** The keys are being changed, and every server has the next ones; absent: the present ones are used. */
+  /**
+   * Set during a key rotation once every server has the next keys. If absent, the current keys are
+   * used.
+   */
   readonly usesNextKey?: true;
-  /** Absent: whoever asks for TLS gets it. */
+  /** If absent, TLS is optional. */
   readonly isTlsRequired?: true;
-  /** Absent: clients come by themselves. */
+  /** Absent if clients connect directly. */
   readonly endpoint?: EndpointSettings;
 }
 
 export interface LogicalSettings {
   readonly publications: readonly PublicationSpec[];
   readonly subscriptions: readonly SubscriptionSpec[];
-  /** What a subscription commits is on standbys before the publisher may forget it; absent: it is not. */
+  /**
+   * If set, a subscription's commits must reach the synchronous standbys before they are confirmed
+   * to the publisher.
+   */
   readonly isSynchronous?: true;
 }
 
 // ── primary → peer ───────────────────────────────────────────────────────────────────────────
 
-/** A primary that no leader answers asks every peer: do not be promoted for this long. */
+/**
+ * Asks a peer to refuse promotion for `forMs`. Sent to every peer by a primary that cannot reach a
+ * leading operator.
+ */
 export interface PromiseRequest {
   readonly cluster: string;
-  /** The primary that asks. */
+  /** The requesting primary. */
   readonly from: string;
   readonly to: string;
   readonly term: number;
@@ -680,7 +753,7 @@ export interface PromiseRequest {
 export type PromiseAnswer =
   { readonly promised: true } | { readonly promised: false; readonly because: string };
 
-/** Answer of an operator that does not lead. */
+/** The response from an operator that is not the leader. */
 export interface NotLeader {
   readonly notLeader: true;
   /** `host:port` of the leader, when known. */

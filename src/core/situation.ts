@@ -1,7 +1,6 @@
 /**
- * The digested view on which the rules are written: for every server, what is declared, what is
- * recorded and what was seen lately, side by side. Facts that are too old are left out here, in
- * one place, so that no rule can use them by mistake.
+ * The view that rules evaluate. For each server, it combines the spec, the state record and recent
+ * observations. Stale observations are filtered out here, so that no rule can use them by mistake.
  */
 import { desiredObjects, resolveNode, type DesiredObjects } from './swarm/desired';
 import { desiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
@@ -26,7 +25,7 @@ import { serviceName, type Fingerprints } from './names';
 import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from './spec/spec';
 import { type ClusterState } from './state';
 
-/** Everything that `decide` may look at. Time, ids and keys are inputs. */
+/** All inputs of `decide`, including the time, ids and key fingerprints. */
 export interface Situation {
   readonly record: SpecRecord;
   /** null until the cluster's first record is written. */
@@ -34,12 +33,12 @@ export interface Situation {
   readonly observation: Observation;
   /** The observer's monotonic clock. */
   readonly nowMs: number;
-  /** Wall clock as ISO 8601, for people. */
+  /** The wall-clock time, in ISO 8601. */
   readonly now: string;
   readonly leaderEpoch: number;
   /** A fresh random id, used only for the first record. */
   readonly newUid: string;
-  /** The operator's own; new clusters get it. */
+  /** The operator's own image, which new clusters use. */
   readonly image: string;
   /** Fingerprints of the cluster's derived keys; null while there is no record to derive from. */
   readonly fingerprints: Fingerprints | null;
@@ -50,49 +49,49 @@ export interface View {
   readonly spec: Spec;
   readonly generation: number;
   readonly state: ClusterState;
-  /** null until Swarm has answered, or when its answer is too old. */
+  /** Null if Swarm has not been observed yet or the observation is stale. */
   readonly swarm: SwarmSeen | null;
   readonly desired: Desired | null;
   /** In the spec's order. */
   readonly servers: readonly ServerView[];
-  /** The server that is primary by the record. */
+  /** The primary according to the state record. */
   readonly primary: ServerView | null;
   readonly nowMs: number;
 }
 
 export interface Desired extends DesiredObjects {
-  /** null: the spec has none. */
+  /** Null if the spec declares no endpoint. */
   readonly endpoints: DesiredEndpoints | null;
 }
 
 export interface ServerView {
   readonly name: string;
   readonly spec: ServerSpec;
-  /** The node it is pinned to; null while `nodeProblem` says why not. */
+  /** The node that the server is pinned to; null if unresolved (see `nodeProblem`). */
   readonly nodeId: string | null;
   readonly nodeName: string | null;
   readonly nodeProblem: string | null;
   /** Fresh report; null means unknown, never "stopped". */
   readonly report: Report | null;
   readonly lastSeenMs: number | null;
-  /** The newest report whatever its age: what was said once, not what is. */
+  /** The latest report, regardless of age. It may no longer be accurate. */
   readonly lastReport: Report | null;
   readonly volume: VolumeReport | null;
   readonly asPrimary: PrimaryReport | null;
   readonly asStandby: StandbyReport | null;
   readonly service: ServiceSeen | null;
-  /** Newest task of its service. */
+  /** The latest task of the server's service. */
   readonly task: TaskSeen | null;
-  /** Why Swarm does not run it, in Docker's words. */
+  /** Docker's error message if Swarm cannot run the task. */
   readonly taskError: string | null;
 }
 
-/** Swarm's objects are looked at again at least this often; older than this they are unknown. */
+/** Swarm is observed at least this often. An older observation is treated as unknown. */
 export const SWARM_AGE_MAX_MS = 60_000;
-/** A new leader gives the instances this long to find it before it calls one silent. */
+/** How long a new leading operator waits for reports before it considers a server unresponsive. */
 export const INTRODUCTION_MS = 4_000;
 
-/** Builds the view; `state` has been written by then. */
+/** Builds the view of a cluster that has a state record. */
 export function viewOf(situation: Situation, state: ClusterState): View {
   const { record, observation, nowMs } = situation;
   const seen = observation.swarm;
@@ -105,7 +104,7 @@ export function viewOf(situation: Situation, state: ClusterState): View {
     generation: record.generation,
     state,
     swarm,
-    // Most looks at a view ask for something else.
+    // Computed lazily, because most users of a view do not need it.
     get desired() {
       return (desired ??= desiredFor(situation, state, servers));
     },
@@ -121,7 +120,7 @@ function desiredFor(
   servers: readonly ServerView[],
 ): Desired | null {
   const { fingerprints } = situation;
-  // The servers use a key that this operator does not have: what it would make of them is wrong.
+  // Without the key that the servers use, this operator would derive the wrong objects.
   const isKnown =
     state.key === undefined || [fingerprints?.control, fingerprints?.next].includes(state.key);
   if (fingerprints === null || !isKnown) return null;
@@ -175,8 +174,8 @@ function whatItReports(
   const isFresh = seen !== undefined && nowMs - seen.seenAtMs <= REPORT_AGE_MAX_MS;
   const report = isFresh ? seen.report : null;
   const forgottenAtMs = observation.volumesForgottenAtMs?.[server] ?? -Infinity;
-  // A restored copy is out of everybody's reach until it is accepted, and the data itself again
-  // only when nothing is set aside any more.
+  // A server on a restored copy counts as neither primary nor standby. The copy is isolated until
+  // it is accepted, and the server regains its role only when no data is set aside any more.
   const postgres = report?.restored == null ? report?.postgres : undefined;
   return {
     report,
@@ -224,33 +223,38 @@ function taskErrorOf(tasks: readonly TaskSeen[]): string | null {
   return latest.error ?? newest(tasks.filter(({ error }) => error !== null))?.error ?? null;
 }
 
-/** Both ends agree: the primary sends, and the standby is up. */
+/**
+ * Whether the primary reports the standby as streaming and the standby reports that it is running.
+ */
 export function isStreaming(server: ServerView, view: View): boolean {
   const stream = view.primary?.asPrimary?.standbys.find((row) => row.server === server.name);
   return server.asStandby !== null && stream?.state === 'streaming';
 }
 
 /**
- * The server that is primary although the spec lists it no more: it goes on until another one is. Where it
- * is to run nobody says any more, and nothing is done about that.
+ * The recorded primary, if it has been removed from the spec. It keeps running until another server
+ * is primary. It has no declared node or port, so its placement is not reconciled.
  */
 export function unlistedPrimary({ primary, state, situation }: View): ServerView | null {
   if (primary !== null || state.primary === null) return null;
   return serverView(situation, { name: state.primary, node: { hostname: '' }, port: 0 }, null);
 }
 
-/** The server that is being initialised; null, too, when the spec lists it no more: another one may be. */
+/**
+ * The server being initialised. Null if it was removed from the spec, so that another can be
+ * chosen.
+ */
 export const initialisingOf = ({
   state: { initialising },
   servers,
 }: Pick<View, 'state' | 'servers'>): string | null =>
   servers.some(({ name }) => name === initialising) ? initialising : null;
 
-/** A leader that has just taken over has not heard everybody: silence is no fact yet. */
+/** Whether this operator has led long enough for a missing report to be meaningful. */
 export function isIntroduced(view: View): boolean {
   return view.nowMs - view.situation.observation.leadingSinceMs > INTRODUCTION_MS;
 }
 
-/** Whose data its volume holds; null: it is empty, unusable or unknown. */
+/** The tag of the server's volume; null if the volume is empty, foreign, unusable or unknown. */
 export const tagOf = (server: ServerView): VolumeTag | null =>
   server.volume?.kind === 'tagged' ? server.volume.tag : null;

@@ -8,16 +8,16 @@ import type { RestoreResult, RestoreTask } from './restore/task';
 import type { Contract, Divergence, SyncSet } from './protocol';
 
 /**
- * The cluster's record in the store: everything that must survive an operator, and nothing that
- * can be seen again. Only the operator's leader writes it, by compare-and-set.
+ * The cluster's state record. It holds everything that must survive an operator and cannot be
+ * observed again. The leading operator and CLI commands update it by compare-and-set.
  */
 export interface ClusterState {
   readonly cluster: string;
-  /** Made once at the first apply; keys and passwords are derived from it. */
+  /** Generated at the first apply. Keys and passwords are derived from it. */
   readonly uid: string;
-  /** +1 whenever an operator takes over the leadership; makes the old leader's writes fail. */
+  /** Increases whenever an operator takes over the leadership, so the old leader's writes fail. */
   readonly leaderEpoch: number;
-  /** +1 at every change of primary; 0 until the first primary is named. */
+  /** Incremented at every change of primary; 0 until the first primary is chosen. */
   readonly term: number;
   /** The one server that may accept writes in this term. */
   readonly primary: string | null;
@@ -25,79 +25,81 @@ export interface ClusterState {
   readonly systemIdentifier: string | null;
   /** The server on which the cluster is being initialised; null before and after. */
   readonly initialising: string | null;
-  /** What each server's data volume is known to hold; absent until it was first filled. */
+  /** The expected data volume of each server; no entry until the volume is first populated. */
   readonly volumes: Readonly<Record<string, KnownVolume>>;
-  /** The timeline of the primary in this term; null until it was seen. */
+  /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
-   * Under what the primary of this term is known to accept writes. null: perhaps without a lease,
-   * so that its silence proves nothing. What the primary believes has always at least these peers.
+   * The contract that this term's primary is known to observe. The primary always knows at least
+   * these peers. If null, it may be running without a lease, so missing heartbeats do not prove
+   * that it has stopped.
    */
   readonly contract: Contract | null;
   readonly sync: SyncState;
   /**
-   * Image of the servers unless the spec names one: it changes when a person says so, or in the spec's
-   * window. Absent: an earlier version has written the record, and they keep what they run.
+   * The servers' image, unless the spec sets one. It changes on request or during the spec's update
+   * window. Absent in records from earlier versions, in which case the servers keep their current
+   * image.
    */
   readonly image?: string;
-  /** The last `leaderEpoch` in which `image` was heeded. */
+  /** The last `leaderEpoch` whose operator respected `image`. */
   readonly imageEpoch?: number;
-  /** Unlike the spec's on purpose: a failover, or a promotion by hand, is not fought over. */
+  /** Keeps the operator from reverting a failover or manual promotion to match the spec. */
   readonly override: Override | null;
-  /** A promotion that a person has asked for with a verb; null when it is done. */
+  /** The pending `pgswarm promote` request; null if there is none. */
   readonly request: PromotionRequest | null;
-  /** Servers whose PostgreSQL is kept stopped by a person; sorted. */
+  /** The servers kept stopped by `pgswarm fence`, sorted. */
   readonly fenced: readonly string[];
-  /** Of roles whose password was changed by `pgswarm password`; absent: none. */
+  /** The logins of roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: Logins;
   /**
-   * Fingerprint of the control key that is used since the root key was changed; absent: no change is under
-   * way, or the next keys are not used yet.
+   * The fingerprint of the new control key during a root key rotation. Absent if no rotation is in
+   * progress or the next keys are not in use yet.
    */
   readonly key?: string;
-  /** Nothing is decided while it is set; leases go on. */
+  /** While set, the operator takes no action but continues to grant leases. */
   readonly paused: Pause | null;
-  /** PostgreSQL is restarted on these servers, one after the other. */
+  /** The rolling restart in progress. */
   readonly restart: Restart | null;
-  /** By server: its data is to be replaced by a new copy of the primary's; absent: nobody's. */
+  /** The pending reclone requests, keyed by server; absent if none. */
   readonly reclones?: Readonly<Record<string, Reclone>>;
-  /** How often the operator has begun to restart servers for a generation of the spec. */
+  /** Counts the rollouts that the operator has started for one spec generation. */
   readonly rollouts: Rollouts | null;
-  /** Where WAL is kept from being archived, and until when. */
+  /** The servers on which archiving is paused, and when each pause expires. */
   readonly archivePauses: ArchivePauses;
-  /** The dump that is to be loaded into the primary. */
+  /** The requested or running load of a dump into the primary. */
   readonly load: LoadTask | null;
   readonly lastLoad: LoadResult | null;
-  /** The backup that is asked for, or being taken. */
+  /** The requested or running backup. */
   readonly backup: BackupTask | null;
   readonly lastBackup: BackupResult | null;
-  /** The schedules that are followed, by name. */
+  /** The active backup schedules, keyed by name. */
   readonly schedules: Readonly<Record<string, ScheduleState>>;
-  /** The restore on a copy that is asked for, or under way. */
+  /** The requested or running restore drill or preview. */
   readonly rehearsal: TrialTask | null;
   readonly lastDrill: TrialResult | null;
-  /** The schedule of drills that is followed. */
+  /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: TrialResult | null;
-  /** A restore in place. */
+  /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;
-  /** Terms that ended when a restore was accepted, newest last; absent: none is known. */
+  /** The terms ended by an accepted restore, newest last; absent if none is known. */
   readonly restoredTerms?: readonly number[];
   /** Terms that ended in a failover covered by synchronous replication; at most LOSSES_MAX. */
   readonly synchronousTerms?: readonly number[];
   /** Newest last, at most LOSSES_MAX. */
   readonly losses: readonly Loss[];
-  /** +1 at every change that is begun; part of its id. */
+  /** A counter that provides unique ids for role changes, rollouts and restores. */
   readonly changes: number;
-  /** The change of role that is under way. */
+  /** The role change in progress. */
   readonly change: RoleChange | null;
-  /** The last switchover that was given up, so that it is not tried again at once. */
+  /** The last aborted switchover, recorded to delay its retry. */
   readonly refusal: Refusal | null;
   readonly lastChange: LastChange | null;
   /** Newest last, at most EVENTS_MAX. */
   readonly events: readonly ClusterEvent[];
-  /** By server: the last interruption that `events` tells of; absent: none yet. */
+  /** The id of each server's last interruption recorded in `events`; absent if none. */
   readonly interruptions?: Readonly<Record<string, string>>;
 }
 
@@ -106,22 +108,27 @@ export interface KnownVolume {
 }
 
 /**
- * Everything is null in an asynchronous cluster. The sets differ only on the way from one to another:
- * a set that PostgreSQL has been told is not a guarantee before it is in force and caught up.
+ * All fields are null in an asynchronous cluster. The two sets differ only during a transition,
+ * because a new set is not guaranteed until PostgreSQL has applied it and its standbys have caught
+ * up.
  */
 export interface SyncState {
-  /** What the primary is told. */
+  /** The set assigned to the primary. */
   readonly wanted: SyncSet | null;
-  /** What is true of every acknowledged commit: at least `number` of the servers have it. */
+  /** Every acknowledged commit is on at least `number` servers of this set. */
   readonly guaranteed: SyncSet | null;
-  /** `wanted` is in force, and is guaranteed as soon as it has everything up to here. */
+  /**
+   * Set once `wanted` is in effect. It becomes guaranteed when its standbys have flushed this LSN.
+   */
   readonly barrier: Lsn | null;
 }
 
 export interface Override {
-  /** +1 at each in a row. */
+  /** The number of consecutive overrides. */
   readonly number: number;
-  /** What the spec declared at that time: as soon as it declares another one, this is over. */
+  /**
+   * The primary that the spec declared at the time. Declaring a different one ends the override.
+   */
   readonly declared: string;
   readonly from: string;
   readonly to: string;
@@ -133,9 +140,9 @@ export interface PromotionRequest {
   readonly to: string;
   readonly at: string;
   readonly by: string;
-  /** A person has named the loss and accepted it: position and guarantees are not asked for. */
+  /** The user has accepted data loss, so the LSN and quorum checks are skipped. */
   readonly acceptsLoss: boolean;
-  /** A person vouches that the old primary is dead: no proof is asked for. */
+  /** The user confirms that the old primary is dead, so no proof is required. */
   readonly primaryIsDead: boolean;
 }
 
@@ -146,44 +153,47 @@ export interface Pause {
 
 export interface Restart {
   readonly id: string;
-  /** Those that are still to be done, in order. */
+  /** The servers that remain to be restarted, in order. */
   readonly servers: readonly string[];
-  /** Absent: a person has asked for it. */
+  /** Absent if a user requested the restart. */
   readonly rollout?: Rollout;
 }
 
-/** A person does not want the data of a standby any more. */
+/** A user's request to replace a standby's data. */
 export interface Reclone {
   readonly id: string;
   readonly by: string;
 }
 
-/** A restart that the operator has begun by itself, for what takes effect in no other way. */
+/** A rolling restart that the operator starts automatically for changes that require one. */
 export interface Rollout {
-  /** What for, in a clause: `max_connections is to take effect`. */
+  /** The reason as a clause, such as `max_connections must take effect`. */
   readonly because: string;
   /**
-   * The turn of the primary: `first` and in place, where standbys must not have less than it;
-   * `relieved` by a standby, and restarted as one; or `last` and in place, where nobody can relieve it.
+   * How the primary is restarted:
+   *
+   * - `first`: in place before the standbys, whose limits must not be lower than the primary's.
+   * - `relieved`: as a standby, after a switchover.
+   * - `last`: in place after the standbys, because none of them can take over.
    */
   readonly primary: 'first' | 'relieved' | 'last';
 }
 
 export interface Rollouts {
   readonly generation: number;
-  /** ISO 8601, of the first. */
+  /** When the first rollout began (ISO 8601). */
   readonly since: string;
   readonly count: number;
 }
 
-/** A schedule of backups since it is followed: what was due before is not made up for. */
+/** The state of an active schedule. Runs that were due before it became active are skipped. */
 export interface ScheduleState {
-  /** As it was declared; with another expression or time zone it is another schedule. */
+  /** The declared expression. Changing it or the time zone resets the schedule. */
   readonly schedule: string;
   readonly timeZone: string;
-  /** The first moment of which nothing has come yet; null: there is none. */
+  /** The earliest due time that has not been handled; null if there is none. */
   readonly nextDueAt: string | null;
-  /** The last moment that a backup was asked for, and when that was. */
+  /** The due time of the last run, and when that run was actually requested. */
   readonly last: { readonly dueAt: string; readonly at: string } | null;
 }
 
@@ -192,56 +202,62 @@ export interface ScheduleState {
  * rejoins, the entry is completed, or removed if no commit is missing.
  */
 export interface Loss {
-  /** The term that ended with it. */
+  /** The term that ended with this loss. */
   readonly term: number;
   readonly server: string;
   readonly at: string;
-  /** What the old primary was known to have and the new one had not, in bytes of WAL. */
+  /** The bytes of WAL that the old primary was known to have and the new primary lacked. */
   readonly estimatedBytes: number | null;
   readonly measured: Divergence | null;
-  /** A person has given it up, by accepting a restore; absent: a failover has lost it. */
+  /** The user discarded the data by accepting a restore. If absent, a failover lost it. */
   readonly isGivenUp?: true;
   /** These commits were never confirmed by the synchronous standbys. */
   readonly isUnacknowledged?: true;
-  /** By oid, subscriptions whose changes may be among it; absent: none. */
+  /** The OIDs of the subscriptions that may have lost changes; absent if none. */
   readonly subscriptions?: readonly number[];
 }
 
 export type ChangePhase = 'electing' | 'checkpointing' | 'stopping' | 'promoting';
 
-/** Why a change of role was begun, where a decision asks for it. */
+/** The causes of a role change on which later decisions depend. */
 export type ChangeCause =
-  /** The primary answers, and cannot accept writes. */
+  /** The primary is reporting but cannot accept writes. */
   | 'unusable'
-  /** The primary is to be restarted, and is relieved for it. */
+  /** The primary hands over so that it can be restarted. */
   | 'turn';
 
 export interface RoleChange {
-  /** `<term>.<number>`: never used twice. */
+  /** A unique id of the form `<term>.<number>`. */
   readonly id: string;
   readonly kind: 'switchover' | 'failover' | 'restore';
   readonly from: string;
-  /** The server that asked to be primary; null while a failover has not chosen yet. */
+  /** The new primary; null until a failover has chosen one. */
   readonly to: string | null;
   readonly phase: ChangePhase;
-  /** Why, in a clause: `its lease is over`, `declared in generation 4`. */
+  /** The reason as a clause, such as `its lease is over` or `declared in generation 4`. */
   readonly reason: string;
-  /** Absent: one that nothing else depends on. */
+  /** Absent if the cause does not affect any decision. */
   readonly cause?: ChangeCause;
   /**
-   * Why the old primary of a failover cannot write any more, known before the roll call of this id
-   * was asked for: what is answered to it is final. null while it may still write.
+   * The evidence that a failover's old primary can no longer write; null while it still might. It
+   * was established before the roll call with this id began, so the answers to that roll call are
+   * final.
    */
   readonly harmless: string | null;
-  /** What the old primary was last known to have. */
+  /** The old primary's last known LSN. */
   readonly knownLsn: Lsn | null;
-  /** The spec's generation that asked for it. */
+  /** The spec generation under which the change began. */
   readonly generation: number;
-  /** Wall clock, for people. Timeouts use the leader's own monotonic clock. */
+  /** Wall-clock time, for display. Timeouts use the leading operator's monotonic clock. */
   readonly startedAt: string;
-  /** Where the old primary's WAL ends; known once it has stopped. */
+  /**
+   * The old primary's end of WAL, known once it has stopped. In a failover, the LSN that the
+   * elected standby had received.
+   */
   readonly shutdownLsn: Lsn | null;
-  /** The new primary may lack commits that were acknowledged; absent: it has them, or it is not known. */
+  /**
+   * The new primary may lack acknowledged commits. Absent if it has them all or this is unknown.
+   */
   readonly isUnguarded?: true;
   /** The term whose loss was assessed when the new primary was chosen; absent before 0.3.0. */
   readonly assessedTerm?: number;
@@ -257,7 +273,7 @@ export interface Refusal {
   readonly to: string;
   readonly because: string;
   readonly at: string;
-  /** How often this generation's switchover was given up. */
+  /** The number of aborted attempts for this generation. */
   readonly attempts: number;
 }
 
@@ -265,13 +281,13 @@ export interface LastChange {
   readonly kind: 'initialised' | 'adopted' | 'switchover' | 'failover' | 'restore';
   readonly from: string | null;
   readonly to: string;
-  /** Time in which no commit was answered; null when no single leader saw all of it. */
+  /** The write downtime; null if no single leading operator observed all of it. */
   readonly writeGapMs: number | null;
-  /** The new primary accepts writes, and commits wait for a standby: the gap goes on. */
+  /** The new primary accepts writes, but downtime continues because commits wait for a standby. */
   readonly areCommitsWaiting?: true;
-  /** Where the old primary's WAL ended, in order; absent: it did not end so. */
+  /** The old primary's end of WAL; set only after the clean shutdown of a switchover. */
   readonly endsAt?: Lsn;
-  /** As of the change. */
+  /** Copied from `RoleChange.isUnguarded`. */
   readonly isUnguarded?: true;
   /** Only a lower bound while `loss` is `unknown`. */
   readonly lostBytes: number;
@@ -286,14 +302,14 @@ export interface ClusterEvent {
   /** ISO 8601, the leader's wall clock. */
   readonly at: string;
   readonly term: number;
-  /** Id of the rule that decided; the verb, when a person did. */
+  /** The id of the deciding rule, or the command name for a user's action. */
   readonly rule: string;
   readonly message: string;
-  /** The spec that was in force; absent in what an earlier version has written. */
+  /** The spec generation in effect; absent in events from earlier versions. */
   readonly generation?: number;
-  /** Who had applied that, or from where. */
+  /** The user, file or commit that supplied that generation. */
   readonly appliedBy?: string;
-  /** What was seen when a change of role was decided, a line for each server. */
+  /** For a role change, the observed state of each server, one line per server. */
   readonly evidence?: readonly string[];
 }
 
@@ -338,6 +354,6 @@ export function initialState(cluster: string, uid: string, leaderEpoch: number):
   };
 }
 
-/** Bound of `events`: a record stays far below Swarm's limit for a label. */
+/** Limits `events` to keep the state record well below Swarm's label size limit. */
 export const EVENTS_MAX = 100;
 export const LOSSES_MAX = 20;

@@ -1,4 +1,4 @@
-/** What the user is told. The shape of `status -o json` is a contract. */
+/** The cluster status shown to users. The format of `status -o json` is a stable interface. */
 import { type ArchiveStatus } from './archive/status';
 import { type BackupResult } from './backup/task';
 import { type TrialResult } from './restore/trial';
@@ -43,15 +43,18 @@ export type { SourceTrouble } from './conditions/verdict';
 export interface Status {
   readonly cluster: string;
   readonly generation: number;
-  /** Image of its servers; absent: an earlier version. */
+  /** The servers' image; absent from earlier operators. */
   readonly image?: string;
-  /** The operator's, which the servers could have instead; absent: it is the same, or not theirs to have. */
+  /**
+   * The operator's image, to which the servers can be upgraded. Absent if they already use it or
+   * the spec sets an image.
+   */
   readonly upgrade?: string;
-  /** Node of the primary, if it also leads the Swarm and another manager could; absent: all is well. */
+  /** The primary's node, if it is also the Swarm leader and another manager could lead instead. */
   readonly swarmLead?: string;
-  /** Who has asked for what is in force, and when. */
+  /** The origin of the current spec, and when it was applied. */
   readonly source: SpecSource & { readonly appliedAt: string };
-  /** What was taken from the Git repository last; null: nothing ever was. */
+  /** The last revision taken from the Git repository; null if there has been none. */
   readonly followed: Followed | null;
   readonly phase: Phase;
   readonly paused: boolean;
@@ -59,17 +62,17 @@ export interface Status {
   readonly declaredPrimary: string;
   readonly term: number;
   readonly timeline: number | null;
-  /** Why the primary is another one than declared, on purpose. */
+  /** Why the primary intentionally differs from the declared one. */
   readonly override: Override | null;
   readonly pause: Pause | null;
-  /** A promotion that a person has asked for and that is not done yet. */
+  /** The user's pending promotion request. */
   readonly request: PromotionRequest | null;
   readonly synchronous: Synchronous | null;
-  /** null: the primary needs none. */
+  /** Null if the primary needs no lease. */
   readonly lease: Lease | null;
-  /** What failovers have lost, newest last. */
+  /** Data lost in failovers, newest last. */
   readonly losses: readonly Loss[];
-  /** What accepted restores have left behind, newest last. */
+  /** Data discarded by accepted restores, newest last. */
   readonly givenUp: readonly Loss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
@@ -78,28 +81,32 @@ export interface Status {
   /** Addresses (`host:port`) for applications; absent if the operator predates 0.3.0. */
   readonly endpoints?: readonly string[];
   readonly lastChange: LastChange | null;
-  /** The one that is asked for or being taken, in words; null: none. */
+  /** A description of the requested or running backup; null if there is none. */
   readonly backupUnderWay: string | null;
   readonly lastBackup: BackupResult | null;
-  /** The restore test or the preview that is asked for or under way, in words; null: none. */
+  /** A description of the requested or running restore drill or preview; null if there is none. */
   readonly rehearsalUnderWay: string | null;
   readonly lastDrill: TrialResult | null;
-  /** Oldest first; where each of them is. */
+  /** The backups and their locations, oldest first. */
   readonly backups: readonly BackupStatus[];
-  /** Absent: the spec wants none. */
+  /** Absent if no off-site copy is configured. */
   readonly offSite?: OffSiteStatus;
-  /** What follows another PostgreSQL, as its primary says; absent: nothing, or it has not said it lately. */
+  /**
+   * The subscriptions that the primary reports; absent if there are none or its report is stale.
+   */
   readonly subscriptions?: readonly SubscriptionStatus[];
   /** Failover slots that are not synchronized to every standby; absent if there are none. */
   readonly unsafeSlots?: readonly UnsafeSlot[];
   /** In the spec's order. */
   readonly schedules: readonly ScheduleStatus[];
-  /** The decision of this moment: rule id and sentence. */
+  /** The rule id and explanation of the current decision. */
   readonly decision: { readonly rule: string; readonly because: string };
 }
 
 export interface SubscriptionStatus extends Subscription {
-  /** ISO 8601: it may lack changes that were lost then; absent: it does not. */
+  /**
+   * The time (ISO 8601) of a data loss that may have affected this subscription; absent if none.
+   */
   readonly lacksSince?: string;
 }
 
@@ -113,60 +120,62 @@ export type Phase =
   | 'Paused'
   | 'Deleting';
 
-/** Which standbys have a commit before it is acknowledged, in words: `1 of pg2, pg3`. */
+/** The synchronous sets as text, such as `1 of pg2, pg3`. */
 export interface Synchronous {
-  /** What the primary is told; null: to wait for nobody. */
+  /** The set assigned to the primary; null if commits wait for no standby. */
   readonly wanted: string | null;
-  /** What is true of every commit that was acknowledged; null: nothing. */
+  /** The set known to hold every acknowledged commit; null if there is no guarantee. */
   readonly guaranteed: string | null;
 }
 
-/** Under what the primary accepts writes. */
+/** The primary's lease and contract. */
 export interface Lease {
   readonly ttlMs: number;
-  /** Until the last one that was granted is over; null when none is known. */
+  /** Time until the latest granted lease expires; null if none is known. */
   readonly leftMs: number | null;
-  /** They must promise to wait when no operator answers. */
+  /** The servers that the primary asks for promises when no operator responds. */
   readonly peers: readonly string[];
-  /** So many of them need not; absent: all must. */
+  /** The number of peers whose promise is not required; absent means 0. */
   readonly maySkip?: number;
 }
 
 export interface ServerStatus {
   readonly name: string;
   readonly node: string | null;
-  /** Address and port at which clients reach it. */
+  /** The address and port at which clients reach the server. */
   readonly address: string | null;
   readonly role: 'primary' | 'standby' | null;
   /** `running`, `streaming`, `stopped`, `cloning from pg1 …`, `unknown`, … */
   readonly state: string;
-  /** It has reported lately. */
+  /** Whether the server has a fresh report. */
   readonly known: boolean;
-  /** It streams, and the primary says so, too; or another standby does that it follows. */
+  /** Whether the standby is streaming, as confirmed by its upstream. */
   readonly streaming: boolean;
-  /** Absent: the spec names no upstream for it, or it is no standby now. */
+  /** Absent unless the server is running as a standby and has a declared upstream. */
   readonly follows?: Following;
-  /** It is behind on purpose. */
+  /** Whether this is a delayed standby. */
   readonly late: boolean;
   readonly timeline: number | null;
   readonly receivedLsn: string | null;
   readonly replayedLsn: string | null;
   readonly lagBytes: number | null;
-  /** As the server that it streams from sees it; absent: it streams from nobody. */
+  /**
+   * The replication status reported by the upstream; absent if the server is not connected to one.
+   */
   readonly replication?: ReplicationStatus;
-  /** Why its replay stands still, and what ends that; absent: it does not. */
+  /** Why replay is blocked and how to resume it; absent if it is not blocked. */
   readonly replayHeldBy?: string;
-  /** null while nothing is known of them. */
+  /** Null if unknown. */
   readonly connections: Connections | null;
-  /** Room in its data volume; null while nothing is known of it. */
+  /** Disk space of the data volume; null if unknown. */
   readonly dataVolume: VolumeSpace | null;
-  /** null while nothing is known of it. */
+  /** Null if unknown. */
   readonly archive: ArchiveStatus | null;
   /** Absent if the server is not reporting or predates 0.3.0. */
   readonly workers?: readonly WorkerReport[];
   /** When the user-supplied certificate expires (ISO 8601); absent if none is reported. */
   readonly certificateExpiresAt?: string;
-  /** May become primary by a switchover now. */
+  /** Whether a switchover to this server is currently possible. */
   readonly eligible: boolean;
   readonly because: string;
 }
@@ -268,7 +277,7 @@ function leaseOf({ state, situation, nowMs }: View): Lease | null {
   return { ttlMs, leftMs, ...rest };
 }
 
-/** As declared and at work; whether somebody should look at its archives is another question. */
+/** Whether the cluster is running as declared. Archive problems do not affect the result. */
 export const isServing = (status: Status): boolean =>
   ['Ready', 'Degraded'].includes(status.phase) && unmetRequirement(status) === undefined;
 
@@ -370,7 +379,9 @@ function standbyState(server: ServerView, view: View): string {
   return isFollowing(server, view) ? describeFeed(server.spec, streams) : 'behind the archive';
 }
 
-/** Whether a switchover to this server would be begun now, and the rule's own words if not. */
+/**
+ * Whether a switchover to this server could begin now and, if not, the reason that the rule gives.
+ */
 export function eligibility(
   view: View,
   server: ServerView,

@@ -1,7 +1,7 @@
 /**
- * What the operator can do, one idempotent action each. A step leaves no choice to the moment in
- * which it is applied, and carries the version it was decided on: an adapter that finds another
- * one refuses with `stale`, and the controller looks again.
+ * The operator's actions. Each step is idempotent and fully determined before it is applied. It
+ * carries the version on which it was decided; if that has changed, the adapter fails with `stale`
+ * and the controller observes the cluster again.
  */
 import type { SecretPurpose } from './names';
 import type { ClusterState } from './state';
@@ -17,7 +17,7 @@ export type SwarmStep =
       readonly service: ServiceDesired;
       readonly id: string;
       readonly version: number;
-      /** Paths that differ, for people. */
+      /** The paths that differ, for display. */
       readonly differences: readonly string[];
     }
   | { readonly kind: 'remove-service'; readonly id: string; readonly name: string }
@@ -26,37 +26,37 @@ export type SwarmStep =
       readonly kind: 'remove-network';
       readonly id: string;
       readonly name: string;
-      /** It may be in use by others: then it stays. */
+      /** Keep the network if it is still in use. */
       readonly ifUnused?: true;
     }
   | {
-      /** A job on the node, because volumes can only be removed by their own node's Docker. */
+      /** Runs as a job on the node, because only the local Docker daemon can remove a volume. */
       readonly kind: 'remove-volumes';
       readonly server: string;
       readonly nodeId: string;
-      /** Any of them will do: the first that the node has. */
+      /** The job uses the first of these images that is available on the node. */
       readonly images: readonly string[];
       readonly volumes: readonly string[];
     };
 
-/** Write the cluster's state record; assignments to the instances follow from it. */
+/** Writes the state record, from which the assignments are derived. */
 export interface RecordStep {
   readonly kind: 'record';
   readonly next: ClusterState;
-  /** What this makes happen: `stop PostgreSQL on pg1`. */
+  /** The effect of the write, such as `stop PostgreSQL on pg1`. */
   readonly summary: string;
 }
 
 export interface NetworkDesired {
   readonly name: string;
   readonly cluster: string;
-  /** Absent: Docker chooses one. */
+  /** If absent, Docker chooses the subnet. */
   readonly subnet?: string;
-  /** Options of Docker's driver; absent: none. */
+  /** Network driver options; absent if there are none. */
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** Remove the cluster's own records: the last step of a deletion. */
+/** Removes the cluster's records. This is the last step of a deletion. */
 export interface ForgetStep {
   readonly kind: 'forget';
   readonly cluster: string;
@@ -72,7 +72,7 @@ export interface SecretDesired {
 export interface ServiceDesired {
   readonly name: string;
   readonly server: string;
-  /** It is beside the server, and not the server itself. */
+  /** The service is an endpoint on the node of `server`, rather than the server itself. */
   readonly isEndpoint?: true;
   /** Docker's `ServiceSpec`, with network and secret names still to be replaced by their ids. */
   readonly spec: ServiceSpecDesired;
@@ -87,7 +87,7 @@ export interface ServiceSpecDesired {
     readonly Placement: { readonly Constraints: readonly string[] };
     readonly RestartPolicy: Readonly<Record<string, unknown>>;
     readonly Networks: readonly { readonly Target: string; readonly Aliases?: readonly string[] }[];
-    /** Absent: as a person has set it, or as Docker does it. */
+    /** If absent, a manually set value or Docker's default applies. */
     readonly Resources?: Readonly<Record<string, unknown>>;
     readonly LogDriver?: Readonly<Record<string, unknown>>;
   };
@@ -96,7 +96,7 @@ export interface ServiceSpecDesired {
   readonly EndpointSpec: Readonly<Record<string, unknown>>;
 }
 
-/** One line for people: plans, events and logs say it in these words. */
+/** A one-line description of a step, used in plans, events and logs. */
 export function describe(step: Step): string {
   switch (step.kind) {
     case 'create-network':

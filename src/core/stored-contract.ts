@@ -1,14 +1,18 @@
 /**
- * How a contract is stored under which the primary may skip a peer. A program that does not know `maySkip` would
- * promote after one answer where two are needed. So `contract` is null for it: perhaps there is no lease. It
- * makes the primary confirm a contract that it knows before it relies on one.
+ * Stores a contract with `maySkip` so that earlier operators remain safe. They would ignore the
+ * field and promote after one roll call answer where two are required. The contract is therefore
+ * stored in a separate field, with `contract` set to null. An earlier operator then assumes that
+ * the primary may have no lease, and has it confirm a new contract before relying on one.
  */
 import { skippedBy } from './failover/contract';
 import { type Contract } from './protocol';
 import { type ClusterState } from './state';
 
 interface Stored extends ClusterState {
-  /** Of the leader's epoch in which it was written: whoever has led since has not heeded it. */
+  /**
+   * Valid only in the leader epoch in which it was written. A different epoch means that an
+   * operator that ignores this field has led since.
+   */
   readonly contractSkipping?: Contract & { readonly leaderEpoch: number };
 }
 

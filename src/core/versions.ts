@@ -1,8 +1,10 @@
-/** Versions of programs and of their interfaces: `1.41`, `20.10.24+dfsg1`. */
+/** Compares program and API versions, such as `1.41` or `20.10.24+dfsg1`. */
 
 const START = /^v?(\d+)\.(\d+)/;
 
-/** Whether `one` comes after `other`, by their first two numbers; null where either has none. */
+/**
+ * Whether `one` is later than `other` by major and minor version; null if either cannot be parsed.
+ */
 export function isLaterVersion(one: string, other: string): boolean | null {
   const [, major, minor] = START.exec(one) ?? [];
   const [, otherMajor, otherMinor] = START.exec(other) ?? [];
