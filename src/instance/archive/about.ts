@@ -1,11 +1,11 @@
-/** `archive.json`: which version of its format an archive is. Without it, it is version 1. */
+/** `archive.json` records the format version of an archive. If it is absent, the version is 1. */
 import { join } from 'node:path';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
 import { withoutVersion, withVersion } from '../../core/format-version';
 
 const FILE = 'archive.json';
 
-/** Throws when a later pgswarm has written it in a way that this one would misread. */
+/** Throws if a newer pgswarm wrote the archive in a format that this version would misread. */
 export async function requireKnownFormat(archive: string): Promise<void> {
   const text = await readText(join(archive, FILE));
   if (text !== null) {
@@ -13,7 +13,10 @@ export async function requireKnownFormat(archive: string): Promise<void> {
   }
 }
 
-/** A volume that is full or cannot be written is opened all the same. */
+/**
+ * Creates the file if it is missing. Ignores errors, so that a full or read-only volume still
+ * opens.
+ */
 export async function noteFormat(archive: string): Promise<void> {
   const path = join(archive, FILE);
   try {

@@ -1,14 +1,14 @@
 /**
- * The archive of one database system on one volume:
+ * The WAL archive of one database system on one volume:
  *
  *     <system identifier>/
- *       archive.json  which version of this format it is; absent: 1
+ *       archive.json  format version; 1 if absent
  *       wal/<folder>/<file>-<hash>[.zst|.lz4|.gz]
- *       incoming/     what is not whole yet; emptied whenever the archive is opened
- *       corrupt/      what is not what its name says, for people to look at
+ *       incoming/     incomplete files, deleted whenever the archive is opened
+ *       corrupt/      files that failed verification, kept for inspection
  *
- * A file is written to `incoming`, synced, renamed, and its directory synced, before anybody hears
- * that it is there. So a crash at any instant leaves it whole or absent.
+ * A file is written to `incoming`, synced and renamed, and its directory is synced, before it is
+ * acknowledged. After a crash, it is therefore either complete or absent.
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -37,20 +37,20 @@ import {
 } from './volume-troubles';
 
 export interface ArchiveStoreOptions {
-  /** Where the archive volume is mounted. */
+  /** Mount point of the archive volume. */
   readonly volume: string;
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
-  /** Of what is stored from now on; must be one of `availableCompressions()`. */
+  /** Compression for new files; must be one of `availableCompressions()`. */
   readonly compression: Compression;
-  /** Another server's: nothing is made, tidied or put aside. */
+  /** Set for another server's archive, in which no file may be created, deleted or moved. */
   readonly isReadOnly?: boolean;
   /**
-   * Whether one server may rightly have several files of that name: the last segment of a timeline
-   * that was left ends differently on every server, and a rewind brings another server's.
+   * Whether several versions of this file are legitimate. The last segment of an abandoned timeline
+   * ends differently on each server, and a rewind copies another server's version.
    */
   readonly mayDiffer: (file: WalFile) => boolean;
-  /** A file was found to be corrupt, and put aside. */
+  /** Called after a corrupt file has been quarantined. */
   readonly onCorrupt: (stored: StoredFile, because: string) => void;
 }
 
@@ -68,14 +68,14 @@ export class ArchiveStore {
   compression: Compression;
   readonly #options: ArchiveStoreOptions;
   #catalogue = new Catalogue();
-  /** Null when the directories are to be read again before they are used. */
+  /** Null if the directories must be rescanned before the next operation. */
   #opening: Promise<void> | null = null;
   #wasOpened = false;
-  /** Folders whose own names are known to be durable. */
+  /** Folders whose directory entries are known to be durable. */
   readonly #folders = new Set<string>();
-  /** What is being done with each file; the next one waits for it. */
+  /** The latest operation on each file, used to serialize access to that file. */
   readonly #busy = new Map<string, Promise<unknown>>();
-  /** What is being written to `incoming`. */
+  /** Writes in progress in `incoming`. */
   readonly #writing = new Set<Promise<void>>();
   #puts = 0;
   #readings = 0;
@@ -86,14 +86,14 @@ export class ArchiveStore {
     this.compression = options.compression;
   }
 
-  /** Reads what is there. What is called before does this first. */
+  /** Scans the archive. `put`, `get` and `remove` do this implicitly. */
   async open(): Promise<void> {
     await this.#explaining('opening it', async () => await this.#opened());
   }
 
   /**
-   * Stores what is at `path`; `present` when the same bytes were stored before. Throws
-   * `ArchiveConflict` when other bytes are stored under this name.
+   * Archives the file at `path`. Returns `present` if it is already archived with identical
+   * content, and throws `ArchiveConflict` if the content differs.
    */
   async put(file: WalFile, path: string): Promise<'stored' | 'present'> {
     const name = renderWalFile(file);
@@ -111,8 +111,8 @@ export class ArchiveStore {
   }
 
   /**
-   * Writes a file to `destination`, which appears when it is whole and has been checked; false when
-   * the archive does not have it. A corrupt one is put aside: it counts as one that is missing.
+   * Extracts and verifies a file, creating `destination` atomically. Returns false if the file is
+   * not archived. A corrupt file is quarantined and treated as missing.
    */
   async get(file: WalFile, destination: string): Promise<boolean> {
     return await this.#explaining(`reading ${renderWalFile(file)}`, async () => {
@@ -128,35 +128,34 @@ export class ArchiveStore {
     return this.#catalogue.find(file).length > 0;
   }
 
-  /** The stored bytes of a file, for a peer that wants them; null when there are none. */
+  /** Locates a file in its stored form, e.g. to send it to a peer. Null if it is not archived. */
   locate(file: WalFile): { readonly stored: StoredFile; readonly path: string } | null {
     const [stored] = this.#catalogue.find(file);
     return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
   }
 
-  /** Everything that is stored, with its path. */
   *paths(): Generator<{ readonly stored: StoredFile; readonly path: string }> {
     for (const stored of this.files()) yield { stored, path: this.#pathOf(stored) };
   }
 
-  /** Since when this volume has a file, in milliseconds since 1970; null when it has none. */
+  /** When the file was stored on this volume, in Unix milliseconds. Null if it is not archived. */
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
     if (path === undefined) return null;
     return await stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(null));
   }
 
-  /** Another one whenever there are other files. */
+  /** Changes whenever the set of files changes. */
   get revision(): string {
     return `${this.#readings}.${this.#catalogue.changes}`;
   }
 
-  /** Everything that is stored: segments in the order of their names, then histories. */
+  /** Yields the segments in name order, then the timeline history files. */
   files(): Generator<StoredFile> {
     return this.#catalogue.files();
   }
 
-  /** Deletes a file. That it is gone is not made durable: it does no harm when it comes back. */
+  /** The deletion is not synced, because a file that reappears after a crash is harmless. */
   async remove(file: WalFile): Promise<void> {
     const name = renderWalFile(file);
     await this.#alone(name, async () => {
@@ -186,7 +185,7 @@ export class ArchiveStore {
   }
 
   async #read(): Promise<void> {
-    // A directory that has disappeared is not made anew: what is mounted there now may be anything.
+    // Do not recreate a directory that has disappeared: a different file system may be mounted now.
     if (this.#wasOpened && !(await isThere(this.directory))) throw archiveGone(this.directory);
     await Promise.allSettled(this.#writing);
     await requireKnownFormat(this.directory);
@@ -207,7 +206,9 @@ export class ArchiveStore {
     await this.#clearIncoming();
   }
 
-  /** What is left there does no harm: a volume that cannot be written can still be read. */
+  /**
+   * Ignores failed deletions: leftovers are harmless, and a read-only volume must stay readable.
+   */
   async #clearIncoming(): Promise<void> {
     const incoming = join(this.directory, INCOMING);
     for (const name of await readdir(incoming)) {
@@ -252,7 +253,7 @@ export class ArchiveStore {
     }
   }
 
-  /** The same bytes are success: PostgreSQL asks again when it has not heard the answer. */
+  /** Identical content counts as success, because PostgreSQL retries if it missed the response. */
   async #isKnown(file: WalFile, source: FileHandle, path: string): Promise<boolean> {
     const known = this.#catalogue.find(file);
     if (known.length === 0) return false;
@@ -267,12 +268,12 @@ export class ArchiveStore {
       this.#catalogue.remove(same);
       return false;
     }
-    // Whoever stored it may have been killed before the name was durable.
+    // The process that stored the file may have been killed before it synced the directory.
     await syncDirectory(dirname(this.#pathOf(same)));
     return true;
   }
 
-  /** A person may have moved one away, as the words of a conflict advise. */
+  /** The user may have moved a file away, as the `ArchiveConflict` message advises. */
   async #stillThere(known: readonly StoredFile[]): Promise<readonly StoredFile[]> {
     const found: StoredFile[] = [];
     for (const stored of known) {
@@ -297,7 +298,7 @@ export class ArchiveStore {
     return false;
   }
 
-  /** Even if it cannot be moved, it is not asked for again. */
+  /** Quarantines a corrupt file. It is removed from the catalogue even if it cannot be moved. */
   async #putAside(stored: StoredFile): Promise<void> {
     this.#catalogue.remove(stored);
     if (this.#options.isReadOnly === true) return;
@@ -309,7 +310,7 @@ export class ArchiveStore {
   async #ensureFolder(folder: string): Promise<void> {
     if (this.#folders.has(folder)) return;
     const wal = join(this.directory, WAL);
-    // Not recursive: when `wal` has disappeared, this is not the archive that was opened.
+    // Not recursive: if `wal` has disappeared, this is no longer the archive that was opened.
     await mkdir(join(wal, folder), { mode: 0o700 }).catch((error: unknown) => {
       if (errnoOf(error) !== 'EEXIST') throw error;
     });
@@ -328,7 +329,9 @@ export class ArchiveStore {
     }
   }
 
-  /** When something has disappeared, everything is looked at again before the next use. */
+  /**
+   * Translates volume errors. If a directory has disappeared, forces a rescan before the next use.
+   */
   async #explaining<T>(attempted: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
@@ -346,7 +349,7 @@ export class ArchiveStore {
   }
 }
 
-/** Writes a new file and makes its content durable; the hash is of what was read. */
+/** Creates a file and syncs its content. Returns the SHA-256 of the uncompressed input. */
 async function writeSynced(
   path: string,
   from: FileHandle,

@@ -1,6 +1,6 @@
 /**
- * The archive of this server: takes what PostgreSQL hands over, gives back what it asks for, and
- * completes itself from the peers' archives, as theirs are completed from it.
+ * This server's WAL archive. It serves PostgreSQL's archive and restore requests, and exchanges
+ * missing files with the archives of its peers.
  */
 import { createReadStream } from 'node:fs';
 import { mkdir, rm, stat } from 'node:fs/promises';
@@ -57,26 +57,25 @@ import { later, openWalSocket, type WalAnswer, type WalQuestion } from './wal-so
 import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
 export interface ArchiveOptions {
-  /** Where the archive volume is mounted. */
+  /** Mount point of the archive volume. */
   readonly volume: string;
   readonly socket: string;
   readonly walDirectory: string;
-  /** A directory on the data volume, of no value at any time. */
+  /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
   readonly peers: Pick<PeerClient, 'holdingsOf' | 'openArchived'>;
-  /** Those in the volume from which a recovery can begin. */
+  /** Returns the backups on this volume from which recovery can start. */
   readonly backups: () => readonly BaseBackup[];
-  /** Absent: nobody wants to know. */
+  /** If absent, no metrics are recorded. */
   readonly meter?: ArchiveMeter;
   readonly log: Log;
 }
 
-/** Without the backups. */
 export type ArchiveContentsHere = Omit<RestorableArchive, 'backups'>;
 
-/** The files of the archive, for whoever copies them. */
+/** Read access to the archived files, for components that copy them. */
 export interface StoredWal extends Database {
-  /** Another one whenever there are other files. */
+  /** Changes whenever the set of files changes. */
   readonly revision: string;
   readonly files: () => Iterable<{ readonly stored: StoredFile; readonly path: string }>;
   readonly locate: ArchiveStore['locate'];
@@ -91,23 +90,23 @@ interface Parts {
   readonly following: Following;
 }
 
-/** Between two looks at the volume and at the peers' archives. */
+/** Interval between checks of the volume and of the peers' archives. */
 const UPKEEP_EVERY_MS = 10_000;
-/** Between two looks at the segment in use: PostgreSQL is asked once a second how far it is. */
+/** Interval between copies of the open segment. The server's LSN is polled once a second. */
 const FOLLOW_EVERY_MS = 500;
 const FOLLOW_STALL_MS = 30_000;
-/** A backup that was just taken is no trend. */
+/** Minimum observation period, so that one new backup is not mistaken for sustained growth. */
 const GROWTH_KNOWN_AFTER_MS = 10 * 60_000;
-/** PostgreSQL's start does not wait longer for its archive. */
+/** How long preparing the archive may delay the start of PostgreSQL. */
 const PREPARE_MAX_MS = 1500;
 const ARCHIVED_POLL_MS = 50;
-/** Docker waits for the container's end, and then kills it. */
+/** Timeout for archiving at shutdown. Docker kills the container after its stop grace period. */
 const FINISH_MAX_MS = 2000;
 const BRING_MAX_MS = 60_000;
-/** A standby whose stream ends with its primary's stop follows the next one within moments. */
+/** Short, because a standby follows the new primary moments after the old one has stopped. */
 const STREAM_ALONE_MAX_MS = 3000;
 
-/** Why PostgreSQL gets no WAL from here. */
+/** Reasons for not serving archived WAL to PostgreSQL. */
 type Withholding = 'it follows nobody' | 'it is being promoted' | 'its primary changes';
 
 export class Archive implements WalBeside {
@@ -139,7 +138,7 @@ export class Archive implements WalBeside {
     this.#repair = new Repair({ spoolDirectory, peers, histories, log });
   }
 
-  /** PostgreSQL can ask from now on; before `use` it is told to ask again. */
+  /** Starts accepting requests from PostgreSQL. Until `use` is called, it is told to retry. */
   async listen(): Promise<void> {
     const { socket } = this.#options;
     for (const mark of [leaveMark(socket), promoteMark(socket)]) await rm(mark, { force: true });
@@ -180,8 +179,8 @@ export class Archive implements WalBeside {
   }
 
   /**
-   * After PostgreSQL has been stopped for good: it closes its segment last, and its archiver was told to leave.
-   * Whoever deletes the data volume now finds everything in the archive.
+   * Archives the remaining WAL after the final shutdown, so that deleting the data volume loses
+   * nothing. PostgreSQL closes its last segment after its archiver has been told to exit.
    */
   async finish(): Promise<void> {
     const parts = this.#parts;
@@ -197,25 +196,30 @@ export class Archive implements WalBeside {
     await Promise.race([putAll, pause(FINISH_MAX_MS, undefined, { ref: false })]);
   }
 
-  /** Names of the other servers, whose archives complete this one. */
+  /** Sets the peers from which missing files are fetched. */
   know(others: readonly string[]): void {
     this.#peers.know(others);
   }
 
-  /** As a person wants it, and each answer of the leader says; null: archiving goes on. */
+  /**
+   * Applies the user's pause request, which every operator response repeats. Null resumes
+   * archiving.
+   */
   pause(forMs: number | null): void {
     if (forMs === null) this.#parts?.archiver.resume();
     else this.#parts?.archiver.pause(forMs);
   }
 
-  /** What can wait does so for a moment: the processors are for PostgreSQL and its clients. */
+  /**
+   * Briefly defers archiving during a role change, leaving the CPU to PostgreSQL and its clients.
+   */
   makeRoom(stage: ChangeStage | null): void {
     this.#parts?.archiver.makeRoom(stage);
   }
 
   /**
-   * The primary of a standby that streams is about to stop: what comes next comes from its successor. Each question
-   * to the archive would take processor time from the change.
+   * Briefly stops serving WAL to a streaming standby whose primary is about to stop. Further WAL
+   * will come from the new primary, and archive lookups would take CPU time from the switchover.
    */
   streamAlone(): void {
     if (this.#streamsAlone !== null) return;
@@ -224,7 +228,7 @@ export class Archive implements WalBeside {
     this.#streamsAlone = setTimeout(end, STREAM_ALONE_MAX_MS).unref();
   }
 
-  /** The change of its primary is over. */
+  /** Reverts `streamAlone` after the primary has changed. */
   streamAsEver(): void {
     if (this.#streamsAlone === null) return;
     clearTimeout(this.#streamsAlone);
@@ -232,17 +236,17 @@ export class Archive implements WalBeside {
     this.withhold(false, 'its primary changes');
   }
 
-  /** Neither hashing nor compressing may begin: a role changes. */
+  /** True while a role change is in progress and no hashing or compression may start. */
   get isQuiet(): boolean {
     return this.#parts?.archiver.isQuiet === true;
   }
 
-  /** What is stored here of the segment in which PostgreSQL writes; null: nothing. */
+  /** The archived part of the open segment, or null if there is none. */
   get segmentInUse(): Following['segment'] {
     return this.#parts?.following.segment ?? null;
   }
 
-  /** What is stored here; null while that is not known. */
+  /** The files in the local archive. Null before `use`. */
   async stored(): Promise<StoredWal | null> {
     const parts = this.#parts;
     if (parts === null) return null;
@@ -261,35 +265,40 @@ export class Archive implements WalBeside {
     return this.#parts !== null && this.#parts.archiver.state.pausedForMs !== null;
   }
 
-  /** WAL that stays in the data volume, since it is not archived; null: it does not. */
+  /**
+   * The rate, in bytes per second, at which WAL accumulates on the data volume while archiving is
+   * failing or paused. Null if archiving works or the rate is unknown.
+   */
   get walPilingUp(): number | null {
     if (this.#parts === null) return null;
     const { failure, pausedForMs, bytesPerSecond } = this.#parts.archiver.state;
     return failure === null && pausedForMs === null ? null : bytesPerSecond;
   }
 
-  /** Up to where PostgreSQL has surely replayed what it was given; null when that is not known. */
+  /** The LSN up to which PostgreSQL has certainly replayed archived WAL, or null if unknown. */
   get shippedLsn(): Lsn | null {
     return this.#shipped.lsn(this.#parts?.database.segmentBytes ?? null);
   }
 
-  /** Where a recovery is, about: what it has asked for last. */
+  /** Approximate recovery position: the start of the most recently requested segment. */
   get askedLsn(): Lsn | null {
     return this.#shipped.askedLsn(this.#parts?.database.segmentBytes ?? null);
   }
 
-  /** Whose WAL is archived; null before `use`. */
+  /** The database system whose WAL is archived. Null before `use`. */
   get database(): Database | null {
     return this.#parts?.database ?? null;
   }
 
-  /** Of what is stored from now on. */
+  /** Affects only files that are archived later. */
   set compression(compression: Compression) {
     this.#compression = compression;
     if (this.#parts !== null) this.#parts.store.compression = compression;
   }
 
-  /** A volume that cannot be used is no obstacle: archiving fails then, and says why. */
+  /**
+   * Selects the database system. Succeeds even on an unusable volume; archiving reports that error.
+   */
   use(database: Database): void {
     this.#parts = this.#assemble(database);
     this.#histories.forget();
@@ -299,8 +308,9 @@ export class Archive implements WalBeside {
   }
 
   /**
-   * To be called before PostgreSQL is started: it will ask for histories, and what belongs follows from
-   * them. A volume that is slow or cannot be read is no obstacle.
+   * Call before starting PostgreSQL. Loads the timeline histories, which PostgreSQL will request
+   * and which determine the segments to serve. A slow or unreadable volume does not prevent the
+   * start.
    */
   async prepare(): Promise<void> {
     const parts = this.#parts;
@@ -318,8 +328,8 @@ export class Archive implements WalBeside {
   }
 
   /**
-   * A stop waits for PostgreSQL's archiver: it is told to leave. What it asks from now on is answered by
-   * the mark alone, so that it is there, or gone, when this returns.
+   * Tells PostgreSQL's archiver to exit, because a shutdown waits for it. Later requests are
+   * answered by the marker file alone, so the marker is updated synchronously.
    */
   stopping(isStopping: boolean): void {
     if (isStopping === this.#isStopping) return;
@@ -328,19 +338,19 @@ export class Archive implements WalBeside {
     setMark(leaveMark(this.#options.socket), isStopping, this.#options.log);
   }
 
-  /** A promotion asks for files that nobody has: nobody is asked while it is under way. */
+  /** Disables archive lookups during a promotion, which requests files that exist on no server. */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.withhold(true, 'it is being promoted');
     try {
       await promote();
     } finally {
-      // Whatever else there was to withhold WAL for is over, too: `pg_rewind` may need it one day.
+      // The other reasons no longer apply either, and `pg_rewind` may need archived WAL later.
       this.#withheld.clear();
       this.withhold(false);
     }
   }
 
-  /** PostgreSQL gets no WAL, as if nobody had any. */
+  /** While any reason is set, PostgreSQL is told that the requested WAL does not exist. */
   withhold(isWithheld: boolean, why: Withholding = 'it follows nobody'): void {
     const { socket, log } = this.#options;
     if (isWithheld) this.#withheld.add(why);
@@ -349,18 +359,18 @@ export class Archive implements WalBeside {
     if (isWithheld) this.#parts?.restorer.breakOff();
   }
 
-  /** What is replayed leads to this timeline; null: to the newest one. */
+  /** Sets the target timeline for replay. Null selects the latest timeline. */
   replayTo(target: ReplayTarget | null): void {
     this.#histories.replayTo(target);
   }
 
-  /** Stores a file that PostgreSQL does not hand over itself. */
+  /** Archives a file that PostgreSQL does not pass to `archive_command`. */
   async put(file: WalFile, path: string): Promise<void> {
     if (this.#parts === null) throw new Error('there is no archive yet');
     await this.#parts.store.put(file, path);
   }
 
-  /** Whether a file that PostgreSQL is about to hand over is there by then. */
+  /** Waits for PostgreSQL to archive a file. Returns false on timeout. */
   async untilArchived(name: string, maxMs: number): Promise<boolean> {
     const file = parseWalFile(name);
     const deadlineMs = performance.now() + maxMs;
@@ -399,7 +409,7 @@ export class Archive implements WalBeside {
     };
   }
 
-  /** All WAL that a recovery on this server can get: what is here, and what the peers have; null before `use`. */
+  /** All WAL available for recovery, locally or from peers. Null before `use`. */
   async contents(): Promise<ArchiveContentsHere | null> {
     const parts = this.#parts;
     if (parts === null) return null;
@@ -416,7 +426,7 @@ export class Archive implements WalBeside {
     };
   }
 
-  /** Writes a file to a path, from here or from a peer; false when nobody has it. */
+  /** Fetches a file from the local archive or from a peer. Returns false if no server has it. */
   async bring(file: WalFile, path: string): Promise<boolean> {
     const parts = this.#parts;
     if (parts === null) throw new Error('there is no database yet');
@@ -427,7 +437,7 @@ export class Archive implements WalBeside {
     throw new OperatingError('transient', 'PeerSilent', message);
   }
 
-  /** For a recovery on a copy. */
+  /** Opens a WAL source for recovering a copy of the data directory. */
   async recoverySource(
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
   ): Promise<RecoverySource> {
@@ -500,7 +510,7 @@ export class Archive implements WalBeside {
       mayAskPeers: () => !this.#isStopping,
       fetchFromPeer: this.#fetching(database),
     });
-    // Every heartbeat asks for the report.
+    // No notification is needed, because every heartbeat reads the report.
     const onChange = (): void => undefined;
     const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
     const histories = this.#histories;
@@ -561,7 +571,10 @@ export class Archive implements WalBeside {
     return spaceOf({ sizeBytes, freeBytes, bytesPerSecond }, this.#room?.stage ?? 'ample');
   }
 
-  /** Not for every report: what is in the archive is looked through here in any case. */
+  /**
+   * Computes the recovery window. Runs during maintenance, which scans the archive anyway, rather
+   * than for every report.
+   */
   async #lookBack(parts: Parts): Promise<WindowReport> {
     const { segmentBytes } = parts.database;
     const contents = {
@@ -572,7 +585,7 @@ export class Archive implements WalBeside {
     return await recoveryWindow(parts.store, contents, this.#histories.all);
   }
 
-  /** There may be 200,000 segments: they are only looked through when there are others. */
+  /** Cached until the set of files changes, because there may be 200,000 segments. */
   #inventory(parts: Parts): Inventory {
     const { revision } = parts.store;
     if (this.#known?.revision !== revision) {
@@ -582,7 +595,7 @@ export class Archive implements WalBeside {
   }
 }
 
-/** The segment in use counts, too: it is archived all the time. */
+/** The reported time includes the open segment, which is archived continuously. */
 function archived(
   { file, atMs }: LastArchived,
   { segmentBytes }: Database,

@@ -1,9 +1,9 @@
 /**
- * Answers PostgreSQL's archive_command. PostgreSQL asks for one file at a time; while it is being
- * stored, what is `.ready` behind it is stored too, so that the answer is there when it is asked
- * for. What was stored and is never asked for does no harm: it is asked for after the next start.
+ * Serves PostgreSQL's archive_command. PostgreSQL submits one file at a time, so the following
+ * `.ready` files are archived ahead of their requests. This is harmless if PostgreSQL stops first:
+ * it submits those files after the next start.
  *
- * An answer never waits for a slow volume when PostgreSQL is to stop. What is under way goes on.
+ * During a shutdown, responses never wait for a slow volume. Writes in progress continue.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,9 +23,9 @@ export interface ArchiverOptions {
   readonly walDirectory: string;
   readonly segmentBytes: number;
   readonly log: Pick<Log, 'info' | 'warn' | 'error'>;
-  /** Absent: nobody wants to know. */
+  /** If absent, no metrics are recorded. */
   readonly meter?: ArchiveMeter | undefined;
-  /** Called whenever `state` may show something different. */
+  /** Called whenever `state` may have changed. */
   readonly onChange: () => void;
 }
 
@@ -34,11 +34,11 @@ export interface ArchivingFailure {
   /** The error's code: `ArchiveVolumeFull`, `ArchiveConflict`, … */
   readonly reason: string;
   readonly message: string;
-  /** On the clock of `Date.now()`, as all that is told to people. */
+  /** Wall-clock time (`Date.now()`), like all times shown to users. */
   readonly sinceMs: number;
 }
 
-/** `preparing` may take as long as a CHECKPOINT; in `changing` nobody can write. */
+/** `preparing` may take as long as a CHECKPOINT. During `changing`, no server accepts writes. */
 export type ChangeStage = 'preparing' | 'changing';
 
 export interface LastArchived {
@@ -47,43 +47,45 @@ export interface LastArchived {
 }
 
 export interface ArchiverState {
-  /** The last file of which PostgreSQL was told that it is archived. */
+  /** The last file that was acknowledged to PostgreSQL as archived. */
   readonly lastArchived: LastArchived | null;
   readonly failure: ArchivingFailure | null;
-  /** How many files wait, when it was last counted; null when it never was. */
+  /** Number of files waiting to be archived at the last count. Null before the first count. */
   readonly waiting: number | null;
-  /** For so long archiving is still paused; null when it is not. */
+  /** Remaining duration of the pause, or null if archiving is not paused. */
   readonly pausedForMs: number | null;
-  /** WAL that the server writes; null when it is not known yet. */
+  /** WAL generation rate, or null if not yet known. */
   readonly bytesPerSecond: number | null;
 }
 
-/** Two: one is synced while the other is read, hashed and compressed. */
+/** One file is synced while the other is read, hashed and compressed. */
 const AT_ONCE = 2;
-/** So many are stored before they are asked for. */
+/** Maximum number of files archived ahead of their requests. */
 const AHEAD_MAX = 16;
-/** After a change of role clients come back, and servers start. */
+/** Quiet period after a role change, while clients reconnect and servers start. */
 const SETTLING_MS = 1000;
-/** A change of role can take long, and WAL must not pile up. */
+/** Maximum deferral per stage, so that WAL does not accumulate during a slow role change. */
 const ROOM_MAX_MS = 5000;
-/** PostgreSQL marks a file as done a moment after it has got the answer. */
+/** Acknowledged files are remembered, because PostgreSQL marks them `.done` slightly later. */
 const ANSWERED_KEPT = 2 * AHEAD_MAX;
 
 export class Archiver {
   readonly #options: ArchiverOptions;
   readonly #rate = new GrowthRate();
-  /** What is being stored, or is stored and has not been asked for yet. */
+  /** Files that are being archived, or that were archived ahead and not yet requested. */
   readonly #jobs = new Map<string, Promise<void>>();
-  /** What was `.ready` at the last look, and is not being stored yet. */
+  /** Files that were `.ready` at the last scan and have no job yet. */
   readonly #ahead = new Map<string, WalFile>();
   readonly #answered = new Set<string>();
-  /** Those who wait for an answer, to be told to leave. */
+  /** Callbacks that answer the pending requests with `leave`. */
   readonly #askers = new Set<() => void>();
   #running = 0;
   #isLooking = false;
   #isStopping = false;
   #pausedUntilMs = -Infinity;
-  /** Since when a role changes; null: none does. */
+  /**
+   * The stage of the current role change and its start time, or null if there is no role change.
+   */
   #changing: { readonly stage: ChangeStage; readonly sinceMs: number } | null = null;
   #quietUntilMs = -Infinity;
   #archivedBytes = 0;
@@ -106,7 +108,7 @@ export class Archiver {
     };
   }
 
-  /** The answer for a file that PostgreSQL wants to be archived. */
+  /** Handles one archive_command request. */
   async archive(file: WalFile, path: string): Promise<WalAnswer> {
     if (this.#isStopping) return LEAVE;
     const { pausedForMs } = this.state;
@@ -129,8 +131,8 @@ export class Archiver {
   }
 
   /**
-   * While a role changes the processors are for PostgreSQL and its clients: files wait, for a bounded time in each
-   * stage. To be told again and again; null: none changes.
+   * Defers archiving during a role change, for a limited time per stage, leaving the CPU to
+   * PostgreSQL and its clients. Must be called repeatedly. Null means that no role is changing.
    */
   makeRoom(stage: ChangeStage | null): void {
     if (stage === null) this.#changing = null;
@@ -141,7 +143,7 @@ export class Archiver {
     }
   }
 
-  /** Keeps PostgreSQL waiting, for a bounded time; says for how long. */
+  /** Pauses archiving. Returns the effective duration, which is capped. */
   pause(forMs: number): number {
     const boundedMs = Math.min(forMs, ARCHIVE_PAUSE_MAX_MS);
     if (this.state.pausedForMs === null) {
@@ -160,8 +162,8 @@ export class Archiver {
   }
 
   /**
-   * While PostgreSQL is being stopped its archiver is told to leave, at once. What was stored ahead
-   * is compared again after that: by then `pg_wal` may be another one.
+   * During a shutdown, tells PostgreSQL's archiver to exit immediately. Files that were archived
+   * ahead are compared again afterwards, because `pg_wal` may have been replaced by then.
    */
   stopping(isStopping: boolean): void {
     this.#isStopping = isStopping;
@@ -171,14 +173,16 @@ export class Archiver {
     this.#ahead.clear();
   }
 
-  /** Counts what waits; to be called now and then, so that it is known while nothing is asked. */
+  /**
+   * Counts the `.ready` files. Call periodically, so that the count stays current between requests.
+   */
   async countWaiting(): Promise<number> {
     const { length } = await readReadyFiles(this.#options.walDirectory);
     this.#noteWaiting(length);
     return length;
   }
 
-  /** Neither a copy of a file nor its compression may begin. */
+  /** True while no copy or compression may start. */
   get isQuiet(): boolean {
     return performance.now() < this.#quietUntilMs;
   }
@@ -195,12 +199,12 @@ export class Archiver {
     const name = renderWalFile(file);
     const known = this.#jobs.get(name);
     if (known !== undefined) return known;
-    // Nobody has asked for these: they are not what PostgreSQL wants any more.
+    // Forget jobs for files that PostgreSQL never requested and no longer needs archived.
     if (this.#jobs.size > AHEAD_MAX) this.#jobs.clear();
     const job = this.#store(file, path);
     this.#jobs.set(name, job);
     this.#ahead.delete(name);
-    // One that failed is tried again when it is asked for.
+    // A failed job is retried when PostgreSQL requests the file.
     job.catch(() => this.#forget(name, job));
     return job;
   }
@@ -226,7 +230,7 @@ export class Archiver {
     if (this.#jobs.get(name) === job) this.#jobs.delete(name);
   }
 
-  /** Stores what will be asked for next. */
+  /** Starts archiving the files that PostgreSQL will request next. */
   async goAhead(): Promise<void> {
     if (this.#isLooking || !this.#mayGoAhead()) return;
     if (this.#ahead.size === 0) await this.#look();
@@ -247,7 +251,7 @@ export class Archiver {
         if (!isDealtWith) this.#ahead.set(name, file);
       }
     } catch {
-      // Whatever it is, PostgreSQL asks for the file itself; then the error is told.
+      // PostgreSQL requests each file anyway, and any error is reported then.
     } finally {
       this.#isLooking = false;
     }
@@ -291,7 +295,7 @@ export class Archiver {
     this.#rate.note(bytes, performance.now());
   }
 
-  /** The first failure and every other reason are of interest, not each repetition. */
+  /** Logs the first failure and each change of reason, but not repetitions. */
   #noteFailure(file: string, error: unknown): void {
     const { log, onChange } = this.#options;
     const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';

@@ -1,6 +1,6 @@
 /**
- * Which files an archive has, as read from its directories. Only their names are kept: there may be
- * 200,000 of them.
+ * In-memory index of an archive's directories. It holds only file names, because there may be
+ * 200,000 files.
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,14 +12,14 @@ import {
 } from '../../core/archive/stored-files';
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
 
-/** More at once does not make a disk faster. */
+/** Higher concurrency does not increase disk throughput. */
 const READS_AT_ONCE = 16;
 
 export class Catalogue {
   readonly #folders = new Map<string, string[]>();
   #changes = 0;
 
-  /** Reads what is there. Folders without a file are removed, unless they are another server's. */
+  /** Scans the directory. Removes empty folders unless the archive is read-only. */
   static async read(directory: string, isReadOnly = false): Promise<Catalogue> {
     const catalogue = new Catalogue();
     const folders = await readdir(directory);
@@ -32,12 +32,12 @@ export class Catalogue {
     return catalogue;
   }
 
-  /** +1 whenever it has become another one. */
+  /** Incremented on every modification. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** All files: segments in the order of their names, then histories. */
+  /** Yields the segments in name order, then the timeline history files. */
   *files(): Generator<StoredFile> {
     for (const folder of [...this.#folders.keys()].toSorted()) {
       for (const name of this.#folders.get(folder)?.toSorted() ?? []) {
@@ -47,7 +47,10 @@ export class Catalogue {
     }
   }
 
-  /** What is stored of a file: nothing, or one; more when an archive was put together by hand. */
+  /**
+   * The stored versions of a file. Usually at most one, but a manually merged archive may have
+   * more.
+   */
   find(file: WalFile): readonly StoredFile[] {
     const beginning = `${renderWalFile(file)}-`;
     return (this.#folders.get(folderOf(file)) ?? [])
@@ -72,7 +75,7 @@ export class Catalogue {
 
   async #readFolder(directory: string, folder: string, isReadOnly: boolean): Promise<void> {
     const names = await readdir(join(directory, folder));
-    // One that is left does no harm: a volume that cannot be written can still be read.
+    // Ignore errors: an empty folder is harmless, and a read-only volume must stay readable.
     if (names.length === 0 && !isReadOnly) {
       await rmdir(join(directory, folder)).catch(() => undefined);
     }

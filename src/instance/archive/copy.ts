@@ -1,14 +1,14 @@
 /**
- * Files copied chunk by chunk, hashed and perhaps filtered on the way. The memory that this takes
- * does not depend on the length of the files, and is used again for the next one.
+ * Copies files in chunks, hashing and optionally filtering them. Memory use is independent of the
+ * file size, and buffers are reused.
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle } from 'node:fs/promises';
 import { FilterProcess, isRefusal, type Filter } from './filters';
 
-/** Large enough for the calls not to count, small enough for the event loop not to wait for one. */
+/** Large enough to amortize the call overhead, small enough not to block the event loop. */
 const CHUNK_BYTES = 1024 * 1024;
-/** What the widest burst needs; the rest is given back. */
+/** Size of the buffer pool, enough for peak concurrency. Additional buffers are freed. */
 const SPARES_MAX = 4;
 
 export interface Digest {
@@ -20,25 +20,23 @@ export interface Digest {
 export interface Copying {
   readonly from: FileHandle;
   readonly to: FileHandle;
-  /** Null: as it is. */
+  /** Null copies the content unchanged. */
   readonly filter: Filter | null;
 }
 
-/** Digest of what a file contains. */
 export async function digestOf(file: FileHandle): Promise<Digest> {
   const digest = new Digesting();
   for await (const chunk of chunksOf(file)) digest.update(chunk);
   return digest.result;
 }
 
-/** Copies; says what was read. */
 export async function copyDigestingInput(copying: Copying): Promise<Digest> {
   const digest = new Digesting();
   await copy(copying, (chunk) => digest.update(chunk));
   return digest.result;
 }
 
-/** Copies; says what was written. `to` must be open for reading, too. */
+/** Copies a file and returns the digest of the output. `to` must also be open for reading. */
 export async function copyDigestingOutput(copying: Copying): Promise<Digest> {
   if (copying.filter === null) return await copyDigestingInput(copying);
   await copy(copying, () => undefined);
@@ -86,13 +84,13 @@ async function copy({ from, to, filter }: Copying, onRead: Look): Promise<void> 
   }
 }
 
-/** A filter cannot tell by its status that a volume is full: the same write is tried here. */
+/** A filter's exit status does not identify a full volume, so attempt a write to get the errno. */
 async function demandWritable(to: FileHandle): Promise<void> {
   const chunk = takeSpare();
   await writeWhole(to, chunk).finally(() => spares.push(chunk));
 }
 
-/** write(2) may take a part only, most likely when the volume is about to be full. */
+/** Handles short writes, which are most likely on a nearly full volume. */
 async function writeWhole(to: FileHandle, chunk: Buffer): Promise<void> {
   for (let offset = 0; offset < chunk.length;) {
     offset += (await to.write(chunk, offset)).bytesWritten;
@@ -102,15 +100,15 @@ async function writeWhole(to: FileHandle, chunk: Buffer): Promise<void> {
 const spares: Buffer[] = [];
 
 /**
- * The chunks of a file, from its beginning. While one of them is worked on the next one is read: a
- * chunk is valid until the next is asked for.
+ * Yields a file's chunks from offset 0, reading one chunk ahead. A chunk is valid only until the
+ * next one is requested.
  */
 async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
   let [ready, next] = [takeSpare(), takeSpare()];
   let position = 0;
   const read = (into: Buffer): Promise<number> => {
     const bytes = file.read(into, 0, CHUNK_BYTES, position).then(({ bytesRead }) => bytesRead);
-    // Its failure is met when the chunk is asked for, however long the work on the last one takes.
+    // Avoid an unhandled rejection. The error is thrown when the chunk is requested.
     bytes.catch(() => undefined);
     return bytes;
   };
@@ -125,7 +123,7 @@ async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
       [ready, next] = [next, ready];
     }
   } finally {
-    // Nobody may use the memory, or close the file, while it is still being read into.
+    // The pending read must finish before its buffer is reused or the file is closed.
     await reading.catch(() => undefined);
     spares.push(ready, next);
     spares.length = Math.min(spares.length, SPARES_MAX);

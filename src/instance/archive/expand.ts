@@ -1,4 +1,4 @@
-/** A stored file brought back to what PostgreSQL handed over; nothing is believed, all is checked. */
+/** Decompresses an archived file and verifies its hash and size. */
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { nameHash, type StoredFile } from '../../core/archive/stored-files';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -7,15 +7,15 @@ import { availableCompressions, expanding, isRefusal } from './filters';
 import { errnoOf, isReading } from './volume-troubles';
 
 export interface Expansion {
-  /** The stored bytes, here or as they came from a peer. */
+  /** The file in its stored form, in the local archive or downloaded from a peer. */
   readonly path: string;
   readonly stored: StoredFile;
-  /** Gets its name only when it is whole. */
+  /** Created atomically once the file is complete. */
   readonly destination: string;
   readonly segmentBytes: number;
 }
 
-/** Null when the destination is there; otherwise why the stored bytes are not what they should be. */
+/** Returns null on success, or a description of the corruption. */
 export async function expand(expansion: Expansion): Promise<string | null> {
   const { path, stored, destination } = expansion;
   await demandCompression(expansion);
@@ -60,7 +60,7 @@ function flawOf(
   return isWhole ? null : `it has ${bytes} bytes, and a segment has ${segmentBytes}`;
 }
 
-/** Or a file would be taken for corrupt because a program is missing. */
+/** Without this check, a missing decompressor would make an intact file appear corrupt. */
 async function demandCompression({ stored, path }: Expansion): Promise<void> {
   if ((await availableCompressions()).includes(stored.compression)) return;
   throw new OperatingError(

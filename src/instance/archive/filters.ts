@@ -1,6 +1,6 @@
 /**
- * The programs that compress and expand archived files. They run as processes of their own: the
- * work is then done by another core, and the instance manager goes on answering.
+ * Compression and decompression of archived files. Both run in child processes, so that they use
+ * another core and the instance manager stays responsive.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,12 +9,12 @@ import { type Readable, type Writable } from 'node:stream';
 import { type Compression } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 
-/** A program that turns its standard input into its standard output. */
+/** A command that reads standard input and writes standard output. */
 export type Filter = readonly [program: string, ...programArguments: string[]];
 
 /**
- * The fastest level of each: the next segment is waiting. zstd's threads would take a quarter more
- * of the processors, for files that are done in a moment.
+ * Use the fastest levels, because the next segment is waiting. Multithreaded zstd would use 25%
+ * more CPU on files that compress quickly anyway.
  */
 const COMPRESSING: Readonly<Record<Compression, Filter | null>> = {
   none: null,
@@ -35,7 +35,7 @@ export const expanding = (compression: Compression): Filter | null => EXPANDING[
 
 let available: Promise<readonly Compression[]> | null = null;
 
-/** The compressions that this machine can do; found out once. */
+/** The compression methods installed on this machine. The result is cached. */
 export async function availableCompressions(): Promise<readonly Compression[]> {
   available ??= findAvailable();
   return await available;
@@ -43,10 +43,10 @@ export async function availableCompressions(): Promise<readonly Compression[]> {
 
 type Running = ChildProcessByStdio<Writable, null, Readable>;
 
-/** More of a failed program's output helps nobody. */
+/** Number of trailing stderr characters kept for the error message. */
 const WORDS_MAX = 500;
 
-/** A running filter, which writes to a file by itself. */
+/** A running filter that writes directly to a file. */
 export class FilterProcess {
   readonly #child: Running;
   readonly #ended: Promise<number | NodeJS.Signals | Error>;
@@ -65,16 +65,16 @@ export class FilterProcess {
     child.stderr.setEncoding('utf8').on('data', (part: string) => {
       this.#words = `${this.#words}${part}`.slice(-WORDS_MAX);
     });
-    // A filter that ends early breaks the pipe; how it ended says why.
+    // A filter that exits early breaks the pipe. Its exit status reports the cause.
     child.stdin.on('error', () => undefined);
   }
 
-  /** Returns when the chunk's memory may be used for something else. */
+  /** Resolves when the chunk's buffer can be reused. */
   async write(chunk: Buffer): Promise<void> {
     const written = new Promise<void>((resolve) => {
       this.#child.stdin.write(chunk, () => resolve());
     });
-    // A write to a program that could not be started is never called back.
+    // The write callback never fires if the program could not be started.
     await Promise.race([written, this.#ended]);
   }
 
@@ -83,8 +83,8 @@ export class FilterProcess {
   }
 
   /**
-   * Returns when the program has ended well. Throws `FilterRefused` when it does not like what it
-   * was given, `FilterFailed` when it could not be run or was killed; with its last words.
+   * Waits for a successful exit. Throws `FilterRefused` on a nonzero status, and `FilterFailed` if
+   * the program could not start or was killed. Both errors include the end of stderr.
    */
   async done(): Promise<void> {
     const end = await this.#ended;
@@ -94,13 +94,12 @@ export class FilterProcess {
     throw new OperatingError('transient', code, `${this.#name}: ${words}`);
   }
 
-  /** Ends a filter that is not wanted any more. */
   kill(): void {
     this.#child.kill('SIGKILL');
   }
 }
 
-/** Whether a filter has refused its input, or has not been able to write its output. */
+/** Whether a filter rejected its input or could not write its output. */
 export const isRefusal = (error: unknown): boolean =>
   error instanceof OperatingError && error.code === 'FilterRefused';
 
@@ -113,7 +112,7 @@ async function findAvailable(): Promise<readonly Compression[]> {
 async function isAvailable(filter: Filter | null): Promise<boolean> {
   if (filter === null) return true;
   const child = spawn(filter[0], ['--version'], { stdio: 'ignore' });
-  // `once` rejects on an error, as when there is no such program.
+  // `once` rejects on an `error` event, e.g. if the program is not installed.
   return await once(child, 'close').then(
     ([code]) => code === 0,
     () => false,

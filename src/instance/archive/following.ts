@@ -1,4 +1,4 @@
-/** Keeps the archive up with its server: looks how far that is, and copies the segment in use up to there. */
+/** Keeps the archive current by copying the open segment up to the server's latest LSN. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { behindMs, unarchived, type WalEnd, type Written } from '../../core/archive/behind';
@@ -21,12 +21,12 @@ export interface FollowingOptions extends OpenSegmentOptions {
   readonly histories: Pick<KnownHistories, 'learnIfPossible'>;
 }
 
-/** A position, and a moment (ISO 8601) at which the server had it. */
+/** A WAL position and a time (ISO 8601) at which the server had reached it. */
 export interface Reached extends WalEnd {
   readonly at: string;
 }
 
-/** PostgreSQL is asked once a second how far it is. */
+/** Assumed age of an observed LSN, which is polled once a second. */
 const OBSERVED_AGO_MS = 1500;
 
 export class Following {
@@ -44,12 +44,12 @@ export class Following {
     this.#segment = new OpenSegment(options);
   }
 
-  /** What is stored of the segment in use; null: nothing. */
+  /** The archived part of the open segment, or null if there is none. */
   get segment(): OpenSegment['copied'] {
     return this.#segment.copied;
   }
 
-  /** Up to here the archive has the segment in use. */
+  /** The position up to which the open segment is archived. */
   get copied(): Reached | null {
     return this.#copied;
   }
@@ -78,12 +78,15 @@ export class Following {
     this.#seen = { ...end, at: new Date(Date.now() - OBSERVED_AGO_MS).toISOString() };
   }
 
-  /** PostgreSQL is about to be started. */
+  /** Call before starting PostgreSQL. */
   beginAnew(): void {
     this.#segment.beginAnew();
   }
 
-  /** While a role changes the disk is PostgreSQL's, and a volume that is being looked after is left alone. */
+  /**
+   * Copies nothing during a role change, to leave disk I/O to PostgreSQL, or while archiving is
+   * paused for volume maintenance.
+   */
   async follow(end: WalEnd | null): Promise<void> {
     this.measureLagMs(end);
     const { archiver } = this.#options;
@@ -97,7 +100,7 @@ export class Following {
       await this.#archiveHistories(end.timeline);
       await this.#segment.follow(end);
       if (this.#segment.end?.lsn === end.lsn) this.#copied = seen;
-      // After a failure PostgreSQL's archiver waits for up to a minute.
+      // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
       else await this.#options.archiver.goAhead();
       this.#trouble = null;
     } catch (error) {

@@ -1,4 +1,4 @@
-/** Timeline histories, this archive's and the peers', and which WAL belongs to what is replayed. */
+/** Tracks local and peer timeline histories, and decides which segments are on the replay path. */
 import { randomUUID } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,14 +18,14 @@ import {
 import { type ArchiveStore } from './archive-store';
 import { type PeerArchives } from './peer-archives';
 
-/** What is replayed in a restore: the timeline, and where its WAL ends, if that is known. */
+/** The target timeline of a restore and the end of its WAL, if known. */
 export interface ReplayTarget {
   readonly timeline: number;
   readonly endLsn: Lsn | null;
 }
 
 export interface KnownHistoriesOptions {
-  /** PostgreSQL's questions for histories are answered beside it. */
+  /** The WAL socket. PostgreSQL's history requests are served from a folder next to it. */
   readonly socket: string;
   readonly spoolDirectory: string;
   readonly peers: Pick<PeerArchives, 'holdings'>;
@@ -35,7 +35,7 @@ export interface KnownHistoriesOptions {
 export class KnownHistories {
   readonly #options: KnownHistoriesOptions;
   #own: Histories = {};
-  /** Revision of the store in which they were looked for. */
+  /** The store revision that was last scanned. */
   #readOf: string | null = null;
   #target: ReplayTarget | null = null;
   #learning: Promise<void> = Promise.resolve();
@@ -52,7 +52,7 @@ export class KnownHistories {
     return this.#own;
   }
 
-  /** The same object as long as nobody has learned anything. */
+  /** Local and peer histories, merged. Returns the same object until one of them changes. */
   get all(): Histories {
     const parts = [...this.#options.peers.holdings.map(({ histories }) => histories), this.#own];
     const before = this.#joined.parts;
@@ -62,13 +62,13 @@ export class KnownHistories {
     return this.#joined.all;
   }
 
-  /** Those of another database. */
+  /** Call when the database system changes. */
   forget(): void {
     this.#own = {};
     this.#readOf = null;
   }
 
-  /** What is replayed leads to this timeline; null: to the newest one. */
+  /** Sets the target timeline for replay. Null selects the latest timeline. */
   replayTo(target: ReplayTarget | null): void {
     this.#target = target;
   }
@@ -79,13 +79,14 @@ export class KnownHistories {
     const histories = this.all;
     if (this.#target === null) return belongs(segment, newestLineage(histories), segmentBytes);
     const { timeline, endLsn } = this.#target;
-    // Whoever is silent now was not counted on when the way was planned.
+    // The restore plan does not rely on later WAL, so do not wait for an unreachable peer to supply
+    // it.
     if (endLsn !== null && segment.number >= segmentAt(endLsn, segmentBytes)) return false;
     const lineage = lineageOf(timeline, histories) ?? newestLineage(histories);
     return belongs(segment, lineage, segmentBytes);
   }
 
-  /** Those in the store that are not known yet. */
+  /** Loads the archived history files that are not yet known. */
   async read(store: ArchiveStore): Promise<void> {
     const { revision } = store;
     if (this.#readOf === revision) return;
@@ -103,7 +104,7 @@ export class KnownHistories {
     this.#readOf = revision;
   }
 
-  /** It is archived, whatever comes of this; the next look finds it. */
+  /** Only logs a failure, because the file is already archived and the next scan will load it. */
   async learnIfPossible(file: WalFile, path: string): Promise<void> {
     await this.learn(file, path).catch((error: unknown) => {
       const fields = { file: renderWalFile(file), error: messageOf(error) };
@@ -111,7 +112,9 @@ export class KnownHistories {
     });
   }
 
-  /** Of other files there is nothing to learn. One at a time: several look through the archive. */
+  /**
+   * Loads a history file and ignores other files. Serialized, because scans can run concurrently.
+   */
   async learn(file: WalFile, path: string): Promise<void> {
     if (file.kind !== 'history') return;
     const text = await readFile(path, 'utf8');
@@ -120,7 +123,7 @@ export class KnownHistories {
     await learning;
   }
 
-  /** PostgreSQL's copy first: what is known here is not written there again. */
+  /** Writes PostgreSQL's copy first, because scans skip a history once it is in `#own`. */
   async #add(file: WalFile & { readonly kind: 'history' }, text: string): Promise<void> {
     const history = parseTimelineHistory(text);
     await writeDurably(join(historiesFolder(this.#options.socket), renderWalFile(file)), text);

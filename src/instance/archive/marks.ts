@@ -1,11 +1,11 @@
-/** Files beside the socket that answer PostgreSQL's commands without a question to anybody. */
+/** Marker files next to the socket, which let the WAL command respond without sending a request. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { type Log } from '../../adapters/log';
 import { messageOf } from '../../core/errors';
 
 /**
- * It is there, or gone, when this returns. A mark only saves time: what keeps it from being set must
- * not keep anything else from being done.
+ * Creates or removes a marker synchronously. Markers are only an optimization, so errors are logged
+ * rather than thrown.
  */
 export function setMark(path: string, isSet: boolean, log: Pick<Log, 'warn'>): void {
   try {

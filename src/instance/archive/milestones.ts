@@ -1,12 +1,12 @@
-/** When the WAL had come how far, as the files of an archive tell. */
+/** Maps LSNs to times, using the modification times of archived segments. */
 import { type Milestone } from '../../core/archive/choose-backup';
 import { type Inventory } from '../../core/archive/inventory';
 import { nameOfSegment, segmentEnd } from '../../core/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**
- * Of every range the first and the last segment: between them times rise, and what a target's time is
- * compared with are the ends of ranges.
+ * Uses only the first and last segment of each range. Times increase within a range, and a recovery
+ * target time is compared only with range boundaries.
  */
 export async function milestonesIn(
   store: Pick<ArchiveStore, 'storedAtMs'>,

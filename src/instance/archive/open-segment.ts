@@ -1,12 +1,12 @@
 /**
- * The segment in which PostgreSQL writes, copied into the archive as it grows, so that the archive is a
- * second behind and not a segment:
+ * Copies the open segment into the archive as it grows, so that the archive lags by about a second
+ * instead of a whole segment:
  *
  *     <system identifier>/open/<segment>
  *
- * It has the beginning of the segment; what follows is not written yet. Replay ends at the first record that
- * is not whole, so a copy that was cut short anywhere is good up to there. It is deleted when the archive
- * has the whole segment.
+ * The file holds the part of the segment written so far. Replay ends at the first incomplete
+ * record, so a truncated copy is valid up to that point. The copy is deleted after the complete
+ * segment has been archived.
  */
 import { mkdir, open, readdir, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -34,7 +34,7 @@ export interface OpenSegmentOptions {
   readonly segmentBytes: number;
 }
 
-/** A copy that grows. */
+/** The partial copy of the open segment. */
 interface Copy {
   readonly name: string;
   readonly timeline: number;
@@ -56,24 +56,24 @@ export class OpenSegment {
     this.#options = options;
   }
 
-  /** Up to here the archive has the segment in use; null: it has none of it. */
+  /** The position up to which the open segment is archived, or null if none of it is. */
   get end(): WalEnd | null {
     return this.#end;
   }
 
-  /** What there is of it; null: nothing. */
+  /** The current partial copy, or null if there is none. */
   get copied(): { readonly name: string; readonly path: string; readonly bytes: number } | null {
     if (this.#copy === null) return null;
     const { name, bytes } = this.#copy;
     return { name, bytes, path: join(openFolder(this.#options.store.directory), name) };
   }
 
-  /** After a start PostgreSQL may write other bytes than before: all of it is copied again. */
+  /** Forces a full copy, because PostgreSQL may overwrite parts of the segment after a restart. */
   beginAnew(): void {
     this.#copy = null;
   }
 
-  /** Copies what is new up to there. Returns when it is on disk, or waits for whole segments. */
+  /** Copies and syncs new WAL up to `end`. Does nothing while earlier segments await archiving. */
   async follow(end: WalEnd): Promise<void> {
     const { store, segmentBytes } = this.#options;
     const { timeline, lsn } = end;
@@ -102,8 +102,8 @@ export class OpenSegment {
   }
 
   /**
-   * Segments before this one are being archived: a copy of a later one would lead nowhere. Or a copy from
-   * before a start has more than the server has by now.
+   * True if earlier segments are not yet archived, so that recovery could not reach this one, or if
+   * a copy made before a restart is still ahead of the server.
    */
   async #mustWait(name: string, bytes: number): Promise<boolean> {
     const { store, walDirectory } = this.#options;
@@ -115,7 +115,7 @@ export class OpenSegment {
 
   async #begin(name: string, bytes: number): Promise<void> {
     const folder = openFolder(this.#options.store.directory);
-    // Not recursive: when the archive has disappeared, this is not the place for it.
+    // Not recursive: an archive directory that has disappeared must not be recreated.
     await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     });
@@ -151,7 +151,7 @@ export class OpenSegment {
     }
   }
 
-  /** What the archive has as a whole, and what another timeline has gone on from. */
+  /** Deletes partial copies that are superseded by a complete segment or by a later timeline. */
   async #tidy({ name: own, timeline }: Copy): Promise<void> {
     const { store } = this.#options;
     const folder = openFolder(store.directory);
@@ -189,7 +189,7 @@ async function copyRange(
   }
 }
 
-/** The beginning of a segment that the archive does not have as a whole. */
+/** A partial copy of a segment that has not been archived in full. */
 export interface BegunSegment {
   readonly file: Extract<WalFile, { kind: 'segment' }>;
   readonly path: string;
@@ -197,7 +197,7 @@ export interface BegunSegment {
   readonly atMs: number;
 }
 
-/** What there is in an archive that may be another server's. */
+/** Lists the partial copies in an archive, which may belong to another server. */
 export async function begunSegments(
   store: Pick<ArchiveStore, 'directory' | 'has'>,
 ): Promise<readonly BegunSegment[]> {
@@ -219,7 +219,7 @@ export async function begunSegments(
   return found;
 }
 
-/** As long as a whole one: PostgreSQL takes no other. */
+/** Pads a partial copy with zeros, because PostgreSQL accepts only full-size segments. */
 export async function fillUp(
   { path, bytes, file }: BegunSegment,
   destination: string,

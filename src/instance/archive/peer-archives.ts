@@ -1,4 +1,4 @@
-/** The archives of the other servers: what they hold, as far as is known, and files out of them. */
+/** Caches the listings of the peers' archives and fetches files from them. */
 import { createWriteStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
@@ -29,7 +29,7 @@ export class PeerArchives {
     this.#log = log;
   }
 
-  /** Who they are; what is known of others is forgotten. */
+  /** Sets the peers and drops the listings of all other servers. */
   know(names: readonly string[]): void {
     this.#names = names;
     for (const name of this.#holdings.keys()) {
@@ -61,8 +61,8 @@ export class PeerArchives {
   }
 
   /**
-   * Writes a file to `destination`, checked against its hash. Who is known not to have it is not
-   * asked, so that it is `absent` at once.
+   * Downloads a file to `destination` and verifies its hash. Peers whose listing lacks the file are
+   * skipped, so that `absent` is returned without delay.
    */
   async fetch(
     file: WalFile,

@@ -1,11 +1,15 @@
-/** What waits to be archived: PostgreSQL notes it as `archive_status/<file>.ready`. */
+/**
+ * Lists the files that await archiving, which PostgreSQL marks as `archive_status/<file>.ready`.
+ */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseWalFile, renderWalFile, type WalFile } from '../../core/archive/wal-files';
 
 const READY = '.ready';
 
-/** In PostgreSQL's own order: histories first, then the oldest. */
+/**
+ * Uses PostgreSQL's archiving order: history files first, then the others from oldest to newest.
+ */
 export async function readReadyFiles(walDirectory: string): Promise<readonly WalFile[]> {
   const names = await readdir(join(walDirectory, 'archive_status'));
   return names

@@ -1,6 +1,6 @@
 /**
- * WAL for a recovery on a copy: on a socket of its own, so that what it asks for neither disturbs what
- * is brought ahead for the server itself, nor depends on which timeline that one follows.
+ * Serves WAL for recovering a copy of the data directory. It uses a separate socket, so that its
+ * requests neither disturb the server's prefetching nor depend on the server's timeline.
  */
 import { rm } from 'node:fs/promises';
 import { contains, type Inventory } from '../../core/archive/inventory';
@@ -9,7 +9,9 @@ import { type Histories } from '../../core/replication/timelines';
 import { Restorer, type RestorerOptions } from './restorer';
 import { later, openWalSocket } from './wal-socket';
 
-/** What such a recovery may read: nothing that came later, so that it ends where it was planned to. */
+/**
+ * The WAL that the recovery may read. Later WAL is excluded, so that it ends at the planned point.
+ */
 export interface RecoveryWal {
   readonly segmentBytes: number;
   readonly segments: Inventory;
@@ -31,7 +33,7 @@ export interface RecoverySourceOptions extends Pick<
   readonly command: string;
 }
 
-/** Answers until it is closed. */
+/** Serves requests until `close` is called. */
 export async function openRecoverySource(options: RecoverySourceOptions): Promise<RecoverySource> {
   const { wal, socket, command, ...rest } = options;
   const restorer = new Restorer({

@@ -1,4 +1,4 @@
-/** To which points in time the archive of this server leads. */
+/** Computes the point-in-time recovery window of this server's archive. */
 import { type ArchiveContents } from '../../core/archive/backups';
 import { inventoryOf, type Inventory } from '../../core/archive/inventory';
 import {
@@ -12,7 +12,7 @@ import { windowReport, type WindowReport } from '../../core/archive/window-repor
 import { newestLineage, type Histories } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
 
-/** The window of the timeline that all histories lead to. */
+/** Returns the window for the latest timeline. */
 export async function recoveryWindow(
   store: Pick<ArchiveStore, 'storedAtMs'>,
   contents: ArchiveContents,
@@ -31,7 +31,6 @@ export async function recoveryWindow(
   return { ...report, points: { earliest, latest: { ...latest, at } } };
 }
 
-/** Every segment that is stored. */
 export const inventoryIn = (store: Pick<ArchiveStore, 'files'>, segmentBytes: number): Inventory =>
   inventoryOf(
     [...store.files()].flatMap(({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? []),

@@ -1,4 +1,4 @@
-/** Brings what the peers' archives have and this one lacks. */
+/** Fetches files that are missing from the local archive from the peers. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
@@ -25,17 +25,22 @@ interface Place {
   readonly database: Database;
 }
 
-/** One file of a peer: a segment over a slow line. */
+/** Timeout per file, long enough for a segment over a slow link. */
 const FETCH_MAX_MS = 60_000;
 const REPAIR_MAX_MS = 8000;
-/** Left to what this server archives itself. */
+/** Disk space reserved for this server's own archiving. */
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 
 export class Repair {
   readonly #options: RepairOptions;
-  /** What was lacking at the last look: not merely on its way here. */
+  /**
+   * Files missing in the previous pass. If they are still missing, they were not merely in transit.
+   */
   #lacked: ReadonlySet<string> = new Set();
-  /** Below them nothing is brought back; null while that is not known: then no segment is. */
+  /**
+   * Retention floors, below which no segment is fetched. While unknown (null), none is fetched at
+   * all.
+   */
   #floors: readonly WalVerdict[] | null = null;
 
   constructor(options: RepairOptions) {
@@ -63,7 +68,7 @@ export class Repair {
     const untilMs = performance.now() + REPAIR_MAX_MS;
     const unavailable: string[] = [];
     for (const file of lacking) {
-      // Segments that are just being archived here need no repair.
+      // Skip segments that this server may be about to archive itself.
       if (file.kind !== 'history' && !this.#lacked.has(renderWalFile(file))) continue;
       if (signal.aborted || performance.now() > untilMs) break;
       if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;

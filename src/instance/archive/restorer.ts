@@ -1,9 +1,9 @@
 /**
- * Answers PostgreSQL's restore_command: from the own archive, then from the peers'. While a segment
- * is replayed the next ones are brought into a spool, so that they are there when they are asked for.
+ * Serves PostgreSQL's restore_command from the local archive, then from the peers. While a segment
+ * is replayed, the following ones are prefetched into a spool directory.
  *
- * An answer that a file is absent comes at once: a promotion asks for several that nobody has, and
- * every one of them delays the first write.
+ * Missing files are reported immediately, because a promotion requests several files that do not
+ * exist and each request adds to the write downtime.
  */
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -24,12 +24,14 @@ export type PeerAnswer = 'fetched' | 'absent' | 'unreachable';
 
 export interface RestorerOptions {
   readonly store: Pick<ArchiveStore, 'has' | 'get'>;
-  /** A directory on the data volume, of no value at any time. */
+  /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
   readonly segmentBytes: number;
   /** Whether a file is part of the history that is being replayed. */
   readonly belongs: (file: WalFile) => boolean;
-  /** False when a file that is not in the own archive is not worth a question. */
+  /**
+   * If false, a file missing from the local archive is reported absent without asking the peers.
+   */
   readonly mayAskPeers: () => boolean;
   /** Writes the file to `destination`, checked against its hash. */
   readonly fetchFromPeer: (
@@ -37,22 +39,28 @@ export interface RestorerOptions {
     destination: string,
     signal: AbortSignal,
   ) => Promise<PeerAnswer>;
-  /** Does something with a file that lies where PostgreSQL wants it, before it is told so. */
+  /** Post-processes a file at its destination before PostgreSQL receives the response. */
   readonly prepare?: (path: string, name: string) => Promise<void>;
 }
 
-/** Replay reads one; the others hide how long it takes to bring them. */
+/** Number of segments to prefetch, which hides the fetch latency from replay. */
 const AHEAD = 4;
 const AT_ONCE = 2;
 const SEGMENT_MAX_MS = 30_000;
-/** Whatever is not a segment is small, and mostly does not exist; and a segment that is in pg_wal is not missed. */
+/**
+ * Short peer timeout for non-segment files, which are small and usually do not exist, and for
+ * segments that are already in pg_wal.
+ */
 const SOON_MS = 300;
-/** A standby that has gone over to streaming asks for nothing more. */
+/** Idle time after which the spool is emptied. A standby stops requesting files once it streams. */
 const SPOOL_KEPT_MS = 30_000;
-/** A standby asks again several times a second; PostgreSQL's log is for people. */
+/**
+ * How long a repeated error is kept out of PostgreSQL's log. A standby retries several times a
+ * second.
+ */
 const SILENCE_MS = 60_000;
 
-/** With peers. `gone`: nobody waits any more. */
+/** Limits on a peer request. `gone` is aborted when the requester stops waiting. */
 interface Patience {
   readonly limitMs: number;
   readonly gone: AbortSignal;
@@ -61,13 +69,16 @@ interface Patience {
 export class Restorer {
   readonly #options: RestorerOptions;
   readonly #spool: Spool;
-  /** What to bring next. */
+  /** The segments to prefetch. */
   #ahead: readonly WalFile[] = [];
   readonly #running = new Set<Promise<void>>();
   #idle: NodeJS.Timeout | undefined;
   #asking = new AbortController();
   #peerFiles = 0;
-  /** The segment in pg_wal for which peers were not waited for: asked for again, it was of no use. */
+  /**
+   * The last segment that got the short timeout. A second request means its pg_wal copy was
+   * unusable.
+   */
   #leftToPostgres = '';
   #said: { readonly words: string; readonly atMs: number } | null = null;
 
@@ -81,11 +92,11 @@ export class Restorer {
     await this.#spool.open();
   }
 
-  /** The answer for a file that PostgreSQL wants back. `gone`: it does not wait any more. */
+  /** Handles one restore_command request. `gone` is aborted when PostgreSQL stops waiting. */
   async restore({ verb, file, path }: WalQuestion, gone: AbortSignal): Promise<WalAnswer> {
     if (!this.#options.belongs(file)) return ABSENT;
     const isSegment = file.kind === 'segment';
-    // A recovery that ends where the WAL ends must have the right answer, however long it takes.
+    // `recover` treats a missing segment as the end of WAL, so it always gets the full timeout.
     const isLeft =
       isSegment && verb === 'restore' && (await this.#isLeftToPostgres(renderWalFile(file), path));
     const limitMs = isSegment && !isLeft ? SEGMENT_MAX_MS : SOON_MS;
@@ -98,13 +109,13 @@ export class Restorer {
     return answer.kind === 'later' && verb === 'restore' ? this.#sayOnce(answer.because) : answer;
   }
 
-  /** Questions to peers that are under way are given up: the server is to be promoted, or stopped. */
+  /** Aborts pending peer requests before a promotion or a shutdown. */
   breakOff(): void {
     this.#asking.abort();
     this.#asking = new AbortController();
   }
 
-  /** Nothing more is brought ahead, and the spool is emptied. */
+  /** Stops prefetching and empties the spool. */
   rest(): void {
     clearTimeout(this.#idle);
     this.#ahead = [];
@@ -112,7 +123,7 @@ export class Restorer {
     this.#keepOnly([]);
   }
 
-  /** At the end: returns when nothing is written into the spool any more. */
+  /** Stops prefetching and waits for pending writes to the spool. */
   async close(): Promise<void> {
     this.rest();
     await Promise.all(this.#running);
@@ -137,7 +148,8 @@ export class Restorer {
   async #askPeers(file: WalFile, path: string, { limitMs, gone }: Patience): Promise<PeerAnswer> {
     if (!this.#options.mayAskPeers()) return 'absent';
     this.#peerFiles += 1;
-    // Of its own: one that comes after it was given up must not appear where PostgreSQL looks.
+    // Use a unique path, so that a download that finishes after its timeout never reaches
+    // PostgreSQL.
     const received = this.#spool.pathOf(`${renderWalFile(file)}.peer${this.#peerFiles}`);
     const signal = timeLimit(limitMs, gone, this.#asking.signal);
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
@@ -147,8 +159,9 @@ export class Restorer {
   }
 
   /**
-   * PostgreSQL asks before it looks into pg_wal. A peer that is silent must not hold up a start for which all WAL is
-   * there; what is there may be an old segment under a new name, and then PostgreSQL asks again.
+   * PostgreSQL runs restore_command before it checks pg_wal, and an unreachable peer must not delay
+   * a start for which all WAL is local. If the local file turns out to be a recycled segment,
+   * PostgreSQL repeats the request.
    */
   async #isLeftToPostgres(name: string, path: string): Promise<boolean> {
     if (name === this.#leftToPostgres || !(await hasFile(join(dirname(path), name)))) return false;
@@ -156,7 +169,7 @@ export class Restorer {
     return true;
   }
 
-  /** Brings the segments that follow; whatever else is in the spool is of no use any more. */
+  /** Prefetches the segments after `file` and discards all other spooled files. */
   #goAheadOf(file: WalFile): void {
     this.#ahead = followers(file, this.#options.segmentBytes);
     clearTimeout(this.#idle);
@@ -178,7 +191,7 @@ export class Restorer {
     }
   }
 
-  /** What cannot be deleted is overwritten, or gone when the spool is opened the next time. */
+  /** Ignores errors: a leftover file is overwritten, or removed when the spool is next opened. */
   #keepOnly(files: readonly WalFile[]): void {
     this.#spool.keepOnly(files.map(renderWalFile)).catch(() => undefined);
   }
@@ -188,7 +201,7 @@ export class Restorer {
       renderWalFile(file),
       async (path) => await this.#find(file, path),
     );
-    // Behind one that nobody has there is nothing to be replayed.
+    // Replay cannot continue past a missing segment, so stop prefetching there.
     const at = this.#ahead.indexOf(file);
     if (!isThere && at >= 0) this.#ahead = this.#ahead.slice(0, at);
   }

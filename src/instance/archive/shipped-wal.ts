@@ -1,6 +1,6 @@
 /**
- * How far PostgreSQL has replayed, by what it asks the archive for. It reads a little ahead of what it
- * replays, but what is not there it asks for again only when everything before has been replayed
+ * Infers the replay position from PostgreSQL's restore requests. PostgreSQL reads slightly ahead of
+ * replay, but repeats a request for a missing segment only after replaying all earlier WAL
  * (xlogrecovery.c, `WaitForWALToBecomeAvailable`).
  */
 import {
@@ -12,7 +12,7 @@ import {
 import { type Lsn } from '../../core/postgres/lsn';
 
 export class ShippedWal {
-  /** What it has asked for since it went over to the present segment, by any timeline. */
+  /** The names requested for the current segment number, on any timeline. */
   #asked: readonly string[] = [];
   #awaited: string | null = null;
 
@@ -23,12 +23,12 @@ export class ShippedWal {
     else this.#asked = [...this.#asked.filter((each) => isSamePlace(each, name)), name];
   }
 
-  /** Position of the first byte that it waits for, or has waited for last; null before. */
+  /** Start of the segment that PostgreSQL last waited for, or null if it has not waited yet. */
   lsn(segmentBytes: number | null): Lsn | null {
     return startOf(this.#awaited, segmentBytes);
   }
 
-  /** Where the segment begins that it has asked for last; null before. */
+  /** Start of the most recently requested segment, or null before the first request. */
   askedLsn(segmentBytes: number | null): Lsn | null {
     return startOf(this.#asked.at(-1) ?? null, segmentBytes);
   }
@@ -40,5 +40,5 @@ function startOf(name: string | null, segmentBytes: number | null): Lsn | null {
   return segment === null ? null : segmentStart(segment.number, segmentBytes);
 }
 
-/** Behind the timeline a name says which segment it is. */
+/** Compares segment names, ignoring the timeline in the first eight characters. */
 const isSamePlace = (a: string, b: string): boolean => a.slice(8) === b.slice(8);

@@ -1,18 +1,18 @@
-/** A directory with segments that are whole and checked before PostgreSQL asks for them. */
+/** A directory of prefetched, verified segments. */
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errnoOf } from './volume-troubles';
 
 export class Spool {
   readonly directory: string;
-  /** What is there, or is being brought: whether it has worked. */
+  /** Pending and completed fetches. Each resolves to whether it succeeded. */
   readonly #files = new Map<string, Promise<boolean>>();
 
   constructor(directory: string) {
     this.directory = directory;
   }
 
-  /** Empty, whatever an earlier process has left. */
+  /** Creates an empty directory, discarding files left by an earlier process. */
   async open(): Promise<void> {
     await rm(this.directory, { recursive: true, force: true });
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
@@ -26,7 +26,7 @@ export class Spool {
     return join(this.directory, name);
   }
 
-  /** Has a file brought; `bring` says whether it has. The answer comes when it is done. */
+  /** Fetches a file into the spool with `bring`, and returns whether that succeeded. */
   async fill(name: string, bring: (path: string) => Promise<boolean>): Promise<boolean> {
     // A failed prefetch is repeated when PostgreSQL requests the file, and is reported then.
     const bringing = bring(this.pathOf(name)).catch(() => false);
@@ -36,7 +36,7 @@ export class Spool {
     return isThere;
   }
 
-  /** Moves a file to where it is wanted, once it has been brought; false when it is not there. */
+  /** Waits for a file's fetch and moves it to `destination`. Returns false if it is not spooled. */
   async take(name: string, destination: string): Promise<boolean> {
     const bringing = this.#files.get(name);
     if (bringing === undefined || !(await bringing)) return false;
@@ -44,19 +44,21 @@ export class Spool {
     return await move(this.pathOf(name), destination);
   }
 
-  /** Throws away every file that is not one of these. */
   async keepOnly(names: readonly string[]): Promise<void> {
     for (const [name, bringing] of [...this.#files]) {
       if (names.includes(name)) continue;
       this.#files.delete(name);
       await bringing;
-      // Meanwhile it may be wanted again.
+      // A new fetch of the same file may have started in the meantime.
       if (!this.#files.has(name)) await rm(this.pathOf(name), { force: true });
     }
   }
 }
 
-/** False when it has disappeared. `pg_wal` may be on another file system than the data directory. */
+/**
+ * Returns false if the file is missing. Falls back to copying, because `pg_wal` may be on a
+ * different file system than the data directory.
+ */
 export async function move(from: string, to: string): Promise<boolean> {
   try {
     await rename(from, to);

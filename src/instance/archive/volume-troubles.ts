@@ -1,4 +1,4 @@
-/** What the kernel says of the archive's volume, in words for people. */
+/** Translates system errors on the archive volume into messages for users. */
 import { OperatingError, type ErrorKind } from '../../core/errors';
 
 interface Trouble {
@@ -52,17 +52,17 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
   EPERM: DENIED,
 };
 
-/** The code of a system call's error; null of any other. */
+/** The errno code of a failed system call, or null for any other error. */
 export function errnoOf(error: unknown): string | null {
   const code = (error as NodeJS.ErrnoException | null)?.code;
   return error instanceof OperatingError || typeof code !== 'string' ? null : code;
 }
 
-/** Whether it was met on reading an open file: not every file here belongs to the archive. */
+/** Whether the error came from read(2). The file being read may be outside the archive volume. */
 export const isReading = (error: unknown): boolean =>
   errnoOf(error) !== null && (error as NodeJS.ErrnoException).syscall === 'read';
 
-/** An error of the archive's volume explained; any other error as it is. */
+/** Wraps a known volume error with an explanation. Returns other errors unchanged. */
 export function explainVolumeTrouble(
   error: unknown,
   { attempted, archive }: { readonly attempted: string; readonly archive: string },

@@ -1,7 +1,7 @@
 /**
- * The socket at which PostgreSQL's archive_command and restore_command ask, by way of
- * `wal-command.sh`. A question is one line, `<verb> <name> <path>`; the answer is one line,
- * `<exit status> <words>`: the words end up in PostgreSQL's log.
+ * The socket that archive_command and restore_command call through `wal-command.sh`. A request is
+ * one line, `<verb> <name> <path>`. The response is one line, `<exit status> <message>`, and the
+ * message appears in PostgreSQL's log.
  */
 import { chmod, rm } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -11,22 +11,22 @@ import { messageOf } from '../../core/errors';
 export type WalVerb = 'archive' | 'restore' | 'recover';
 
 export interface WalQuestion {
-  /** `recover`: as `restore`, for a recovery that takes a file that is missing for the end. */
+  /** `recover` is like `restore`, for a recovery that treats a missing file as the end of WAL. */
   readonly verb: WalVerb;
   readonly file: WalFile;
-  /** Absolute: where the file is, or is wanted. */
+  /** Absolute path of the source (archive) or destination (restore). */
   readonly path: string;
 }
 
 /**
- * `absent`: it is certain that there is no such file. `later`: it did not work now. `leave`: stop
- * asking, PostgreSQL is about to be stopped.
+ * `absent`: the file definitely does not exist. `later`: temporary failure. `leave`: do not retry,
+ * because PostgreSQL is about to be stopped.
  */
 export type WalAnswer =
   | { readonly kind: 'done' | 'absent' | 'leave' }
   | { readonly kind: 'later'; readonly because: string };
 
-/** `signal` is aborted when nobody waits for the answer any more. */
+/** `signal` is aborted when the client disconnects. */
 export type AnswerWal = (question: WalQuestion, signal: AbortSignal) => Promise<WalAnswer>;
 
 export const DONE: WalAnswer = { kind: 'done' };
@@ -35,9 +35,9 @@ export const LEAVE: WalAnswer = { kind: 'leave' };
 export const later = (because: string): WalAnswer => ({ kind: 'later', because });
 
 /**
- * PostgreSQL takes a status above 125 for the work of a signal: its archiver leaves at once instead
- * of trying three times with a second in between, and a recovery is broken off (pgarch.c,
- * xlogarchive.c). A standby that merely asks again must never get it: it would end.
+ * PostgreSQL treats a status above 125 as termination by a signal: the archiver exits instead of
+ * making three attempts a second apart, and recovery is aborted (pgarch.c, xlogarchive.c). A
+ * standby must never receive this status, because it would shut down instead of retrying.
  */
 const BREAK_OFF = 130;
 
@@ -52,10 +52,10 @@ const VERBS = Object.keys(STATUS) as WalVerb[];
 /** Longer than the longest path. */
 const LINE_MAX = 8192;
 
-/** Listening on the socket, which only this user may use. */
+/** Listens on a socket that only the current OS user can access. */
 export async function openWalSocket(path: string, answer: AnswerWal): Promise<Server> {
   const server = createServer((socket) => serve(socket, answer));
-  // One that an earlier instance manager has left behind.
+  // Remove a stale socket left by an earlier instance manager.
   await rm(path, { force: true });
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
@@ -69,7 +69,7 @@ function serve(socket: Socket, answer: AnswerWal): void {
   const gone = new AbortController();
   let text = '';
   socket.setEncoding('utf8');
-  // Whoever asked may have been killed; `close` follows.
+  // The client may have been killed. A `close` event follows.
   socket.on('error', () => undefined);
   socket.once('close', () => gone.abort());
   socket.on('data', (part: string) => {
@@ -77,7 +77,7 @@ function serve(socket: Socket, answer: AnswerWal): void {
     const end = text.indexOf('\n');
     if (end < 0 && text.length <= LINE_MAX) return;
     socket.removeAllListeners('data');
-    // What may still come is of no interest, but that the client goes is.
+    // Discard further input, but keep reading to detect a disconnect.
     socket.resume();
     void answerLine(text.slice(0, end), answer, gone.signal).then((line) => socket.end(line));
   });
@@ -93,7 +93,7 @@ async function answerLine(line: string, answer: AnswerWal, gone: AbortSignal): P
   }
 }
 
-/** Null when it is none; a name that is not one of PostgreSQL's WAL files is refused here. */
+/** Returns null if the line is malformed or does not name a valid WAL file. */
 export function parseQuestion(line: string): WalQuestion | null {
   const [, verb, name = '', path = ''] = QUESTION.exec(line) ?? [];
   const known = VERBS.find((each) => each === verb);
