@@ -1,6 +1,6 @@
 /**
- * The session in which PostgreSQL counts a backup as under way (manual: "Making a Base Backup Using the
- * Low-Level API"). When it is lost PostgreSQL ends the backup, and there is nothing to tidy up.
+ * The session that keeps PostgreSQL in backup mode (manual: "Making a Base Backup Using the
+ * Low-Level API"). If it disconnects, PostgreSQL aborts the backup, so no cleanup is needed.
  */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import {
@@ -16,18 +16,18 @@ import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type Machine } from '../../core/postgres/settings';
 
-/** A checkpoint of much that was written takes its time. */
+/** A checkpoint can take a long time after heavy writes. */
 const BEGIN_TIMEOUT_MS = 60 * 60_000;
 const TIMEOUT_MS = 60_000;
 
 export interface EndedBackup {
-  /** To be put into the copy, byte by byte. */
+  /** Content of `backup_label`, which must be written to the copy verbatim. */
   readonly label: string;
-  /** Where the server has its tablespaces. */
+  /** The server's tablespace locations. */
   readonly tablespaceMap: string;
   readonly start: LabelStart;
   readonly stopLsn: Lsn;
-  /** The server's, right after. */
+  /** The server's timeline immediately after the backup ended. */
   readonly timeline: number;
 }
 
@@ -41,24 +41,28 @@ export class BackupSession {
     this.#attempted = attempted;
   }
 
-  /** From now on files may be copied; the WAL that they need is kept until `close`. */
+  /**
+   * Enters backup mode, after which files may be copied. The required WAL is retained until
+   * `close`.
+   */
   async begin(label: string): Promise<void> {
-    // A slot holds WAL from the last checkpoint on, which may be further back than `max_slot_wal_keep_size`:
-    // the checkpoint with which the backup begins would then end the slot, and with it this session.
+    // A new slot retains WAL from the last checkpoint, which may be more than
+    // `max_slot_wal_keep_size` behind. The backup's own checkpoint would then invalidate the slot
+    // and terminate this session, so checkpoint first.
     await this.#connection.query(CHECKPOINT, { timeoutMs: BEGIN_TIMEOUT_MS });
     await this.#one(HOLD_WAL);
     this.#isStandby = await this.#look();
     await this.#one(BEGIN_BACKUP, [label], BEGIN_TIMEOUT_MS);
   }
 
-  /** Throws when a copy could not be used any more, so that it is not gone on with. */
+  /** Throws if the backup has become invalid, so that copying stops early. */
   async demandGoingOn(): Promise<void> {
     const isStandby = await this.#look();
     if (isStandby === this.#isStandby) return;
     throw new Error('the standby was promoted during online backup');
   }
 
-  /** Throws, in PostgreSQL's words, when the copy is of no use. */
+  /** Leaves backup mode. Throws PostgreSQL's error if the backup is invalid. */
   async end(): Promise<EndedBackup> {
     await this.demandGoingOn();
     const ended = await this.#one<Record<'lsn' | 'label' | 'tablespaces', string>>(END_BACKUP);
@@ -73,7 +77,10 @@ export class BackupSession {
     this.#connection.close();
   }
 
-  /** Whether it is a standby. A connection that broke is opened again, but holds nothing then. */
+  /**
+   * Returns whether the server is a standby. Throws if the session was lost: the connection reopens
+   * automatically, but no longer holds the slot.
+   */
   async #look(): Promise<boolean> {
     const looking = this.#one<Record<'isHeld' | 'isStandby', boolean>>(BACKUP_GOES_ON);
     const { isHeld, isStandby } = await looking.catch((error: unknown) => {

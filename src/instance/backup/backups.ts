@@ -1,6 +1,6 @@
 /**
- * The backups of this server: carries out the one that it is ordered to take, and tells what its
- * archive volume holds. An order that a restart has cut short begins again.
+ * Takes the backups that the operator orders from this server, and reports those on its archive
+ * volume. A backup interrupted by a restart starts over.
  */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
@@ -26,7 +26,7 @@ import { verifyBackup } from './verify';
 export interface BackupsOptions {
   readonly cluster: string;
   readonly machine: Machine;
-  /** Where the archive volume is mounted. */
+  /** Mount point of the archive volume. */
   readonly volume: string;
   readonly dataDirectory: string;
   readonly binDirectory: string;
@@ -48,7 +48,7 @@ interface UnderWay {
   readonly abort: AbortController;
 }
 
-/** A report carries the newest ones; older ones are still there. */
+/** Reports list only the newest backups. Older ones remain on the volume. */
 const SHOWN_MAX = 50;
 const INTERVAL_MS = 15_000;
 /** Deleting one large backup or syncing one large file reports no progress. */
@@ -68,7 +68,7 @@ export class Backups {
   #others: readonly string[] = [];
   /** Listings can overlap. These sequence numbers keep an older one from replacing a newer one. */
   readonly #listings = { started: 0, published: 0 };
-  /** Of retention, by backup. */
+  /** The explanation of the retention decision, by backup ID. */
   #words: ReadonlyMap<string, string> = new Map();
   readonly #retention: Retention;
   readonly #workers: Workers;
@@ -87,7 +87,7 @@ export class Backups {
     for (const { supervised } of Object.values(this.#workers)) supervised.stop();
     this.#closed.abort();
     this.#loads.close();
-    // Whatever it has started would keep the container, and the volume's lock.
+    // The backup's child processes would keep the container running and the volume locked.
     this.#underWay?.abort.abort();
   }
 
@@ -121,7 +121,7 @@ export class Backups {
 
   // ── for the operator ─────────────────────────────────────────────────────────────────────
 
-  /** The database of which backups are kept; what a crash has cut short is thrown away. */
+  /** Selects the database system. Incomplete backups left by a crash are discarded. */
   use(systemIdentifier: string): void {
     if (this.#systemIdentifier === systemIdentifier) return;
     this.#systemIdentifier = systemIdentifier;
@@ -138,7 +138,7 @@ export class Backups {
     this.#loads.obey(order);
   }
 
-  /** All of them, also those that are too old for a report. */
+  /** All backups, including those too old to appear in a report. */
   get listed(): readonly BackupSummary[] {
     return this.#listed;
   }
@@ -299,7 +299,7 @@ export class Backups {
       );
     }
     if (this.#opening?.systemIdentifier !== systemIdentifier) {
-      // One at a time: opening throws away what was cut short, and must not meet what goes on.
+      // Open only once: opening deletes incomplete work, and would destroy operations in progress.
       const opened = BackupCatalogue.open({ volume, systemIdentifier }).then((catalogue) => ({
         catalogue,
         peerBackups: new PeerBackups(catalogue, {

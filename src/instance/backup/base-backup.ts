@@ -1,6 +1,6 @@
 /**
- * A copy of the whole server by pg_basebackup: over TCP, since only there the replication role is
- * let in, but within the machine. A standby is copied like a primary.
+ * Takes a physical backup of a primary or standby with pg_basebackup. It connects over loopback
+ * TCP, because the replication role may log in only over TCP.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ import { type Content, type Taking } from './taking';
 
 const LOOPBACK = '127.0.0.1';
 const AUTO_FILE = 'postgresql.auto.conf';
-/** They are in the copy of the data directory, too, but that may be packed. */
+/** These files are also in the copied data directory, but that may be a tar archive. */
 const CONFIGURATION_FILES = [
   ENTRY_FILE,
   SETTINGS_FILE,
@@ -40,7 +40,7 @@ const CONFIGURATION_FILES = [
   AUTO_FILE,
 ];
 
-/** The history that replay needs is in the WAL of the copy: pg_basebackup streams both. */
+/** pg_basebackup streams both the WAL and the timeline history that replay needs. */
 export async function writeBaseBackup(directory: string, taking: Taking): Promise<Content> {
   const { order, source } = taking;
   await runBaseBackup(join(directory, DATA), taking);
@@ -54,7 +54,7 @@ export async function writeBaseBackup(directory: string, taking: Taking): Promis
   };
 }
 
-/** pg_basebackup syncs all that it has written. */
+/** pg_basebackup syncs its own output. */
 async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
   const { order, source, catalogue, signal, onProgress, parent, attempted } = taking;
   const { machine, binDirectory } = source;
@@ -77,13 +77,13 @@ async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
   const commandLine = baseBackupArguments({
     order,
     directory,
-    // Under the name of clones: this is no standby whose progress would be of interest.
+    // Use the application name of clones, so that this connection is not tracked as a standby.
     connection: renderProgramConnection(upstream, machine, {
       applicationName: CLONE_APPLICATION_NAME,
     }),
     parentManifest: parent === null ? null : join(parent.directory, DATA, MANIFEST),
   });
-  // Packed, each has an archive of its own.
+  // In tar format, each tablespace gets its own archive and needs no mapping.
   const tablespaces = order.format === 'tar' ? [] : await linkedTablespaces(source.dataDirectory);
   const mapping = mapTablespaces(
     directory,
@@ -97,7 +97,9 @@ async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
   await mapping.settle();
 }
 
-/** Beside the data directory, so that it can be read without unpacking anything. */
+/**
+ * Saves the configuration next to the data, so that it can be read without unpacking the backup.
+ */
 export async function keepConfiguration(dataDirectory: string, directory: string): Promise<void> {
   const folder = join(directory, CONFIGURATION);
   await mkdir(folder, { mode: 0o700 });
@@ -107,7 +109,7 @@ export async function keepConfiguration(dataDirectory: string, directory: string
   }
 }
 
-/** In a plain backup lie the very files of the manifest; their hashes need not be computed again. */
+/** A plain backup contains the manifest's files unchanged, so their hashes can be reused. */
 const knownOf = ({ format }: BackupOrder, { files }: Manifest): ReadonlyMap<string, ListedFile> =>
   new Map(
     format === 'tar'

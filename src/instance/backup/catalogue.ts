@@ -3,16 +3,16 @@
  *
  *     <system identifier>/
  *       backups/<id>/
- *         backup.json      what it is
- *         files.json       what it consists of
+ *         backup.json      description
+ *         files.json       file list with checksums
  *         data/            plain: the data directory; tar: base.tar, pg_wal.tar, backup_manifest
- *         configuration/   settings and pg_hba.conf, to be read without unpacking anything
- *         unverified       until it is checked for the first time, where it was taken
- *         verified.json    what was found when it was last checked
- *       incoming/          what is not whole yet, or is being thrown away
+ *         configuration/   settings and pg_hba.conf, readable without unpacking the backup
+ *         unverified       present until the server that took the backup has verified it
+ *         verified.json    result of the last verification
+ *       incoming/          backups that are being written or deleted
  *
- * A backup is written in `incoming` and renamed when all of it is durable. It is renamed back there
- * before it is thrown away. So what is in `backups` is whole, whenever one looks.
+ * A backup is written in `incoming` and renamed once it is durable. It is moved back there before
+ * deletion, so `backups` contains only complete backups at all times.
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -30,27 +30,27 @@ export const DATA = 'data';
 export const CONFIGURATION = 'configuration';
 export const DESCRIPTION = 'backup.json';
 export const FILES = 'files.json';
-/** In `data`: what PostgreSQL has put into it. */
+/** PostgreSQL's list of the backed-up files, stored in `data`. */
 export const MANIFEST = 'backup_manifest';
 export const UNVERIFIED = 'unverified';
 const VERIFIED = 'verified.json';
 const BACKUPS = 'backups';
 const INCOMING = 'incoming';
 const REMOVED = 'removed';
-/** What backups leave in `incoming`; the rest is the WAL archive's. */
+/** Matches the backup entries in `incoming`. The others belong to the WAL archive. */
 const OURS = /^(backup|copy|verify|restore|removed)-/;
 
 const FORGET_AFTER_MS = 30_000;
 const PATHS_PER_TURN = 10_000;
 
-/** A folder that cannot be taken for a backup. */
+/** A folder that is not a valid backup. */
 export interface BrokenBackup {
   readonly id: string;
   readonly problem: string;
 }
 
 export interface Listing {
-  /** Sorted by id, which is by time. */
+  /** Sorted by ID, which is chronological. */
   readonly backups: readonly CataloguedBackup[];
   readonly broken: readonly BrokenBackup[];
 }
@@ -60,40 +60,40 @@ export interface StoredBackup {
   readonly directory: string;
 }
 
-/** While it is held, none of these backups is removed. */
+/** Protects backups from removal until it is released. */
 export interface Lease {
-  /** The oldest, which is a full backup, first. */
+  /** Oldest first, starting with the full backup. */
   readonly chain: readonly StoredBackup[];
   readonly release: () => void;
 }
 
 export interface CatalogueOptions {
-  /** Where the archive volume is mounted. */
+  /** Mount point of the archive volume. */
   readonly volume: string;
   readonly systemIdentifier: string;
 }
 
-/** What is done in `incoming`: `backup-<id>`, `copy-<id>`, `verify-<id>`, `restore-<id>`. */
+/** Prefix of a working directory in `incoming`, which is named `<purpose>-<id>`. */
 export type Purpose = 'backup' | 'copy' | 'verify' | 'restore';
 
 export class BackupCatalogue {
   readonly systemIdentifier: string;
   readonly #directory: string;
-  /** How often each of them is in use. */
+  /** Number of leases, by backup ID. */
   readonly #leases = new Map<string, number>();
   readonly #removing = new Set<string>();
   readonly #working = new Set<string>();
   /** The paths of each backup that is being served, because a copy requests thousands of files. */
   readonly #served = new Map<string, { paths: ReadonlySet<string>; expiry: NodeJS.Timeout }>();
 
-  /** Makes the directories; throws away what was cut short. Once, before anything else is done. */
+  /** Creates the directories and deletes incomplete work. Call once, before any other operation. */
   static async open(options: CatalogueOptions): Promise<BackupCatalogue> {
     const catalogue = new BackupCatalogue(options);
     await catalogue.#prepare();
     return catalogue;
   }
 
-  /** Of another server, which may be at work in it: only to be read. */
+  /** Opens the catalogue of another server, which may be using it. The caller must only read. */
   static view(options: CatalogueOptions): BackupCatalogue {
     return new BackupCatalogue(options);
   }
@@ -103,12 +103,12 @@ export class BackupCatalogue {
     this.#directory = join(volume, systemIdentifier);
   }
 
-  /** Where there must be room. */
+  /** The directory in which to check free disk space. */
   get directory(): string {
     return this.#directory;
   }
 
-  /** Ids of those that are read just now. */
+  /** IDs of the currently leased backups. */
   get inUse(): readonly string[] {
     return [...this.#leases.keys()];
   }
@@ -129,7 +129,7 @@ export class BackupCatalogue {
     };
   }
 
-  /** null when there is no folder of that name; throws `BackupBroken` when it is of no use. */
+  /** Returns null if the folder does not exist. Throws `BackupBroken` if it is invalid. */
   async find(id: string): Promise<CataloguedBackup | null> {
     if (!(await this.#has(id))) return null;
     const found = await this.#read(id);
@@ -149,7 +149,7 @@ export class BackupCatalogue {
     return await this.#holding(async (hold) => [await hold(id)]);
   }
 
-  /** Keeps a backup, and all those that it holds the changes to, from being removed. */
+  /** Protects a backup and all its ancestors from removal. */
   async leaseChain(id: string): Promise<Lease> {
     return await this.#holding(async (hold) => {
       const chain: StoredBackup[] = [];
@@ -166,7 +166,7 @@ export class BackupCatalogue {
     });
   }
 
-  /** Also of one that is broken. Refused while it is in use, or others are of no use without it. */
+  /** Removes a backup, even a broken one. Refuses if it is leased or is the parent of another. */
   async remove(id: string): Promise<void> {
     if (!(await this.#has(id))) return;
     const children = (await this.list()).backups.filter(({ parent }) => parent === id);
@@ -177,7 +177,7 @@ export class BackupCatalogue {
       const names = children.map((each) => each.id).join(', ');
       refuse('BackupNeeded', `${names} cannot be restored without it. Remove that first`);
     }
-    // From here to the rename nobody can begin to use it.
+    // No lease can be acquired between this check and the rename.
     if (this.#leases.has(id)) {
       refuse(
         'BackupInUse',
@@ -197,7 +197,7 @@ export class BackupCatalogue {
     await rm(removed, { recursive: true, force: true });
   }
 
-  /** Lends an empty directory of `incoming`; whatever is in it at the end is thrown away. */
+  /** Runs `work` in an empty directory under `incoming`, which is deleted afterwards. */
   async within<T>(
     purpose: Purpose,
     id: string,
@@ -216,15 +216,16 @@ export class BackupCatalogue {
       await mkdir(directory, { mode: 0o700 });
       return await work(directory);
     } finally {
-      // What cannot be removed now is removed at the next start; it is never taken for whole.
+      // Leftovers are removed at the next start, and are never mistaken for a complete backup.
       await rm(directory, { recursive: true, force: true }).catch(() => undefined);
       this.#working.delete(name);
     }
   }
 
   /**
-   * Makes a backup of what lies in a directory that was lent by `within`, durable but for the names
-   * in the directory itself. `list` is null for a copy, which already contains its file list.
+   * Publishes a directory from `within` as a backup. Its contents must already be synced, except
+   * for the top-level directory entries. `list` is null for a copy, which already contains its file
+   * list.
    */
   async commit(
     directory: string,
@@ -249,7 +250,7 @@ export class BackupCatalogue {
     await rm(join(this.#folder(id), UNVERIFIED), { force: true });
   }
 
-  /** What the backup must consist of. */
+  /** Reads the list of files that the backup must contain. */
   async listOf(id: string): Promise<StoredList> {
     const text = await readText(join(this.#folder(id), FILES));
     const list = text === null ? 'it is missing' : await parseFileList(text);
@@ -280,7 +281,7 @@ export class BackupCatalogue {
     }
     for (const name of await readdir(join(this.#directory, INCOMING))) {
       if (!OURS.test(name)) continue;
-      // Renamed first: a program that outlived its manager finds nowhere to write to.
+      // Rename first, so that an orphaned child process cannot create more files in the directory.
       const removed = name.startsWith(`${REMOVED}-`) ? name : `${REMOVED}-${name}`;
       await rename(this.#incoming(name), this.#incoming(removed));
       await rm(this.#incoming(removed), { recursive: true, force: true, maxRetries: 3 });
@@ -321,7 +322,7 @@ export class BackupCatalogue {
     const release = (): void => held.splice(0).forEach((id) => this.#letGo(id));
     const hold = async (id: string): Promise<StoredBackup> => {
       if (this.#removing.has(id)) throw unknownBackup(id, this.#directory);
-      // Counted before it is looked for: what is found stays.
+      // Acquire the lease before the lookup, so that the backup cannot be removed in between.
       this.#leases.set(id, (this.#leases.get(id) ?? 0) + 1);
       held.push(id);
       return { backup: await this.get(id), directory: this.#folder(id) };
@@ -355,7 +356,7 @@ export class BackupCatalogue {
   }
 }
 
-/** In an archive in which no backup was ever taken there is no folder for them. */
+/** The `backups` folder may not exist in an archive that has never held a backup. */
 function noneYet(error: unknown): readonly string[] {
   if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
   throw error;

@@ -1,6 +1,6 @@
 /**
- * Copies of backups between the servers' archives: a disk may be lost with all that is on it. The
- * copying server asks for every file by itself, and keeps nothing that it has not checked.
+ * Copies backups between servers, so that they survive the loss of a disk. The receiver requests
+ * each file separately and keeps only verified data.
  */
 import { constants } from 'node:fs';
 import { mkdir, open, readFile, realpath } from 'node:fs/promises';
@@ -26,11 +26,11 @@ import { hashFiles } from './list-files';
 import { parseFileList } from './parse-file-list';
 import { requireRoom } from './disk-space';
 
-/** How a peer is asked; both throw when it does not answer. */
+/** Requests to a peer. Both methods throw if it does not respond. */
 export interface BackupPeers {
   /** The peer's `BackupCopies.files`. Only the entries of the metadata files are required. */
   listFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown>;
-  /** What `BackupCopies.open` opens over there. */
+  /** The peer's `BackupCopies.open`. */
   openFile(peer: string, id: string, path: string, signal: AbortSignal): Promise<Readable>;
 }
 
@@ -47,14 +47,14 @@ export interface PullOptions {
   readonly onProgress?: () => void;
 }
 
-/** A connection may break; a file that comes broken so often is broken. */
+/** Retries cover broken connections. A file that fails this often is considered damaged. */
 const ATTEMPTS_MAX = 3;
 const READ_BYTES_MAX = 1024 * 1024;
 
 export class BackupCopies {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
-  /** Of the copy under way; the next one begins after it. */
+  /** The most recently queued copy, which the next one waits for. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(catalogue: BackupCatalogue, peers: BackupPeers) {
@@ -77,7 +77,10 @@ export class BackupCopies {
     }
   }
 
-  /** A file that `files` names; null for anything else. The backup is in use until it is read. */
+  /**
+   * Opens a file, or returns null if `files` does not list it. Leases the backup until the stream
+   * closes.
+   */
   async open(id: string, path: string): Promise<OpenedFile | null> {
     if (!isInnerPath(path)) return null;
     const lease = await this.#catalogue.lease(id);
@@ -95,14 +98,14 @@ export class BackupCopies {
     }
   }
 
-  /** What a peer says of one of its backups. */
+  /** Fetches the description of a peer's backup. */
   async describe(peer: string, id: string, signal: AbortSignal): Promise<Backup> {
     return this.#parsed(id, await text(await this.#peers.openFile(peer, id, DESCRIPTION, signal)));
   }
 
   /**
-   * Copies a backup of a peer into the own archive, durable when this returns; when it throws,
-   * nothing of it is left. One at a time; of one that is there already nothing is asked.
+   * Durably copies a peer's backup into the local archive, leaving nothing behind on failure.
+   * Copies run one at a time. If the backup already exists locally, the peer is not contacted.
    */
   async pull(options: PullOptions): Promise<CataloguedBackup> {
     const before = this.#last;
@@ -204,7 +207,7 @@ export class BackupCopies {
     }
   }
 
-  /** Only what describes itself as this backup, of this database, is worth the copying. */
+  /** Parses a description and checks its backup ID and system identifier. */
   #parsed(id: string, description: string): Backup {
     const backup = parseBackup(description);
     if (typeof backup === 'string') throw damaged(`${DESCRIPTION} cannot be used: ${backup}`);
@@ -224,7 +227,7 @@ export class BackupCopies {
   }
 }
 
-/** Opens a file that lies below a directory, whatever links were put there. */
+/** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
 async function openInside(directory: string, path: string): Promise<OpenedFile | null> {
   const real = await realpath(join(directory, path)).catch(ifMissing(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
@@ -235,7 +238,7 @@ async function openInside(directory: string, path: string): Promise<OpenedFile |
   return { bytes, stream: file.createReadStream({ highWaterMark }) };
 }
 
-/** Durable, and exactly what the list says, when this returns. */
+/** Writes and syncs a file. Throws unless its size and hash match the file list. */
 async function receive(
   stream: Readable,
   path: string,
@@ -269,7 +272,9 @@ async function receive(
 const damaged = (because: string): OperatingError =>
   new OperatingError('refused', 'CopyDamaged', because);
 
-/** Of the own disk: asking again does not help. */
+/**
+ * Whether the error comes from the local disk, in which case retrying the download is pointless.
+ */
 const isOwnTrouble = (error: unknown): boolean =>
   ['ENOSPC', 'EDQUOT', 'EROFS', 'EIO'].includes((error as NodeJS.ErrnoException).code ?? '') ||
   /no space left/i.test(messageOf(error));

@@ -1,7 +1,6 @@
 /**
- * Copies the files of a running server. Where both places lie on one file system that can clone files
- * (XFS, Btrfs; ioctl_ficlone(2)) a copy shares the blocks of the original; elsewhere it is read
- * and written, no faster than wanted.
+ * Copies the files of a running server. Uses reflinks if source and destination share a file system
+ * that supports them (XFS, Btrfs; ioctl_ficlone(2)), and a rate-limited copy otherwise.
  */
 import { constants } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
@@ -12,34 +11,36 @@ import { isTablespaceFolder } from '../../adapters/postgres/tablespaces';
 import { isLeftOut } from '../../core/backup/snapshot';
 import { OperatingError } from '../../core/errors';
 
-/** Throws when it cannot be done; nothing is at `to` then. */
+/** Creates a reflink. On failure, throws and leaves no file at `to`. */
 export type Clone = (from: string, to: string) => Promise<void>;
 
 export interface CopyOptions {
   readonly from: string;
   readonly to: string;
-  /** So much is read in a second at most; null: as fast as it goes. */
+  /** Read rate limit, or null for unlimited. */
   readonly bytesPerSecondMax: number | null;
   readonly signal: AbortSignal;
-  /** About once in a second; what it throws ends the copying. */
+  /** Called about once a second. An exception aborts the copy. */
   readonly onProgress: (progress: BackupProgress) => Promise<void>;
   readonly clone?: Clone;
 }
 
-/** It says from where replay can go on, so it must not be older than anything else. */
+/**
+ * Copied last: it determines where replay can resume, so it must not be older than any other file.
+ */
 const CONTROL = 'global/pg_control';
-/** A link in it leads to a directory of the server's, which becomes one of the copy's own. */
+/** Symlinks in this directory are followed, and become real directories in the copy. */
 const TABLESPACES = 'pg_tblspc';
 const ATTEMPTS_MAX = 5;
 const PART_BYTES = 256 * 1024;
 const PROGRESS_EVERY_MS = 1000;
-/** Not this file system, not these two places, not this kind of file: reading it is the other way. */
+/** Errors that mean reflinks are unsupported for these files, so that a regular copy is needed. */
 const CANNOT_CLONE = ['ENOTSUP', 'EXDEV', 'EINVAL', 'ENOSYS', 'ENOTTY'];
 
 export const cloneFile: Clone = async (from, to) =>
   await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE_FORCE);
 
-/** Whether files of one place can be cloned to another: found out by doing it. */
+/** Tests for reflink support by cloning `file` into `directory`. */
 export async function canClone(file: string, directory: string): Promise<boolean> {
   const probe = join(directory, 'probe');
   try {
@@ -54,13 +55,13 @@ export async function canClone(file: string, directory: string): Promise<boolean
 }
 
 export interface CopyDataOptions extends CopyOptions {
-  /** Whether the control file of a data directory was not read while it was written. */
+  /** Checks that the copied control file was not torn by a concurrent write. */
   readonly isControlWhole: (directory: string) => Promise<boolean>;
 }
 
 /**
- * Fills an empty directory with the files of a data directory, without what `isLeftOut`. Files may
- * come, change and go meanwhile: replay makes that good. Not durable yet.
+ * Copies a data directory into an empty directory, skipping paths that match `isLeftOut`.
+ * Concurrent changes are safe, because WAL replay repairs them. The copy is not synced.
  */
 export async function copyDataDirectory(options: CopyDataOptions): Promise<void> {
   const { from, to, isControlWhole } = options;
@@ -83,7 +84,7 @@ export async function copyDataDirectory(options: CopyDataOptions): Promise<void>
   }
 }
 
-/** Copies single files, and keeps count. */
+/** Copies individual files and tracks the overall progress. */
 export class FileCopier {
   readonly #options: Omit<CopyOptions, 'from' | 'to'>;
   readonly #total: number;
@@ -98,7 +99,7 @@ export class FileCopier {
     this.#total = totalBytes;
   }
 
-  /** Whether it was still there. */
+  /** Returns false if the source file no longer exists. */
   async copy(from: string, to: string): Promise<boolean> {
     this.#options.signal.throwIfAborted();
     try {
@@ -106,7 +107,7 @@ export class FileCopier {
       if (!this.#clones) await this.#write(from, to);
       return true;
     } catch (error) {
-      // What is missing may be the other directory.
+      // ENOENT could also refer to the destination directory.
       if (isGone(error) && (await unlessGone(stat(from))) === null) return false;
       throw error;
     }
@@ -128,7 +129,8 @@ export class FileCopier {
   async #write(from: string, to: string): Promise<void> {
     const source = await open(from, constants.O_RDONLY | constants.O_NOFOLLOW);
     try {
-      // What is added from now on is in the WAL; a file may grow faster than it is read.
+      // Stop at the current size. Later additions are in the WAL, and the file may grow faster than
+      // it is read.
       const { size, mode } = await source.stat();
       const copy = await open(to, 'wx', mode & 0o777);
       try {
@@ -157,7 +159,7 @@ export class FileCopier {
     const nowMs = performance.now();
     if (nowMs - this.#toldMs >= PROGRESS_EVERY_MS) {
       this.#toldMs = nowMs;
-      // Files grow meanwhile.
+      // Cap at 100, because files can grow during the copy.
       const percent = Math.min(Math.floor((this.#done / Math.max(this.#total, 1)) * 100), 100);
       await onProgress({ percent, bytes: this.#done });
     }
@@ -172,7 +174,7 @@ interface Surveyed {
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
-/** Parents before what is in them. Sockets are no data. */
+/** Lists the tree, parents before children. Skips sockets. */
 async function survey(root: string, below: string): Promise<Surveyed> {
   const directories: string[] = [];
   const files: Surveyed['files'][number][] = [];
@@ -196,7 +198,10 @@ async function survey(root: string, below: string): Promise<Surveyed> {
   return { directories, files };
 }
 
-/** Of a link nothing is copied. One to a file may be to a key or to settings; a directory holds data. */
+/**
+ * Symlinks are not copied. That is acceptable for a file, such as a key or configuration file, but
+ * a linked directory holds data and is rejected.
+ */
 async function demandNoData(root: string, path: string): Promise<void> {
   const found = await unlessGone(stat(join(root, path)));
   if (found?.isDirectory() !== true) return;

@@ -1,21 +1,21 @@
-/** Room for a backup: archiving goes on meanwhile, on the same volume, and must find some, too. */
+/** Disk space checks for backups, which must leave space for WAL archiving on the same volume. */
 import { statfs } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
 
-/** Left to the WAL archive: four segments. */
+/** Four segments, reserved for the WAL archive. */
 const RESERVE_BYTES = 64 * 1024 ** 2;
 const MEGABYTE = 1024 ** 2;
 
 export interface RoomWanted {
-  /** `taking backup 20261121T180000Z of pg2`: the beginning of a sentence. */
+  /** Start of the error message, e.g. `taking backup 20261121T180000Z of pg2`. */
   readonly what: string;
-  /** `the archive volume of pg2`. */
+  /** For example, `the archive volume of pg2`. */
   readonly where: string;
   readonly bytes: number;
   readonly advice: string;
 }
 
-/** Throws, with the figures and what to do, when there is less than is needed. */
+/** Throws `NoRoom`, with the sizes and a hint, if there is not enough free space. */
 export async function requireRoom(path: string, wanted: RoomWanted): Promise<void> {
   const free = await freeBytes(path);
   const needed = wanted.bytes + RESERVE_BYTES;
@@ -26,7 +26,7 @@ export async function requireRoom(path: string, wanted: RoomWanted): Promise<voi
   throw new OperatingError('refused', 'NoRoom', message);
 }
 
-/** The error that ends a backup which turned out larger than expected; null while all is well. */
+/** Returns the error with which to abort a backup that has reached the reserve, or null. */
 export async function findRoomTrouble(path: string, what: string): Promise<OperatingError | null> {
   // If the volume is failing, the backup's own writes report the error.
   const free = await freeBytes(path).catch(() => Infinity);

@@ -1,9 +1,9 @@
 /**
- * A dump of every database, and of the roles: slower to restore than a copy, but it can be read by
- * another version of PostgreSQL, and one database of it restored alone. In `data`:
+ * Dumps all databases and roles. A dump is slower to restore than a physical backup, but works
+ * across PostgreSQL versions and allows restoring a single database. Layout of `data`:
  *
- *     globals.sql       roles and settings of the whole server (pg_dumpall)
- *     databases.json    which folder is which database
+ *     globals.sql       roles and server-wide settings (pg_dumpall)
+ *     databases.json    maps folders to database names
  *     <oid>/            one database, in pg_dump's directory format
  */
 import { mkdir, rm } from 'node:fs/promises';
@@ -26,11 +26,11 @@ export interface DumpedDatabase {
 }
 
 interface DatabaseSeen extends DumpedDatabase {
-  /** Why it cannot be dumped. */
+  /** Why the database cannot be dumped, or null if it can. */
   readonly lacking: string | null;
 }
 
-/** Each database is as it was at one moment, and not the same moment for all. */
+/** Each database is dumped from its own snapshot, so they are not consistent with each other. */
 export async function writeDump(directory: string, taking: Taking): Promise<Content> {
   const { source, order, signal, onProgress } = taking;
   const { binDirectory, machine } = source;
@@ -56,7 +56,7 @@ export async function writeDump(directory: string, taking: Taking): Promise<Cont
       signal.throwIfAborted();
       const isStillThere = (await look()).some((each) => isSame(each, { folder, name }));
       if (isStillThere) throw error;
-      // Dropped or renamed meanwhile: that is no fault of the others.
+      // The database was dropped or renamed concurrently. Continue with the others.
       await rm(join(data, folder), { recursive: true, force: true });
     }
     onProgress({ percent: Math.floor(((index + 1) / seen.length) * 100), bytes: 0 });
@@ -73,7 +73,7 @@ export async function writeDump(directory: string, taking: Taking): Promise<Cont
 const isSame = (seen: DatabaseSeen, { folder, name }: DumpedDatabase): boolean =>
   seen.folder === folder && seen.name === name && seen.lacking === null;
 
-/** As the superuser, over the local socket. */
+/** Arguments for connecting as the superuser over the Unix socket. */
 export const connectionTo = ({ socketDirectory, port }: Machine): readonly string[] => [
   `--host=${socketDirectory}`,
   `--port=${port}`,

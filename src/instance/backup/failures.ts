@@ -1,4 +1,4 @@
-/** What keeps a backup from being taken, in words on which a person can act. */
+/** Translates backup failures into actionable messages. */
 import { explainFailure } from '../../adapters/postgres/failures';
 import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
 import { truncate } from '../../core/truncate';
@@ -15,7 +15,7 @@ interface KnownFailure {
   readonly advice: string;
 }
 
-/** The first that matches. Messages are English: programs run with `LC_ALL=C.UTF-8`. */
+/** The first match wins. Messages are in English, because programs run with `LC_ALL=C.UTF-8`. */
 const KNOWN: readonly KnownFailure[] = [
   {
     pattern: /out of shared memory/,
@@ -95,7 +95,8 @@ const KNOWN: readonly KnownFailure[] = [
     advice: 'a dump is restored on the primary',
   },
   {
-    // It begins at the standby's last restartpoint, which lies before the end of its parent.
+    // The backup starts at the standby's last restartpoint, which precedes the end of the parent
+    // backup.
     pattern: /manifest requires WAL from final timeline/,
     kind: 'refused',
     reason: 'NothingReplayed',
@@ -122,7 +123,9 @@ const KNOWN: readonly KnownFailure[] = [
   },
 ];
 
-/** An error with a reason and advice; one that has them already, and an abort, stay as they are. */
+/**
+ * Adds a reason and a hint. Aborts and errors that are already explained are returned unchanged.
+ */
 export function explainBackupFailure(error: unknown, attempted: string): unknown {
   const isExplained = error instanceof OperatingError && error.code !== 'ProgramFailed';
   const isAbort = error instanceof Error && error.name === 'AbortError';

@@ -1,16 +1,16 @@
-/** Lists what a backup consists of, with what each file must contain. */
+/** Lists the files of a backup with their sizes and checksums. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
 import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
 
-/** A command line holds as much. */
+/** Batch size that fits on a command line. */
 export const NAMES_AT_ONCE = 500;
 
 /**
- * All files of a folder. Of those in `known`, by their path, the SHA-256 is taken from there: it
- * was computed when they were read, and so says what they should be.
+ * Lists all files in a folder. For paths in `known`, reuses the SHA-256 that was computed when the
+ * source was read, because it describes the expected content.
  */
 export async function listFiles(
   folder: string,
@@ -26,7 +26,7 @@ export async function listFiles(
   };
 }
 
-/** By programs of their own: the instance manager answers meanwhile. */
+/** Hashes in child processes, so that the instance manager stays responsive. */
 export async function hashFiles(
   folder: string,
   paths: readonly string[],
@@ -36,7 +36,7 @@ export async function hashFiles(
   for (let at = 0; at < paths.length; at += NAMES_AT_ONCE) {
     signal.throwIfAborted();
     const some = paths.slice(at, at + NAMES_AT_ONCE);
-    // Ended by a zero byte, a name is never escaped.
+    // With `--zero`, sha256sum does not escape file names.
     const names = ['--zero', '--', ...some.map((path) => join(folder, path))];
     const output = await runProgram('sha256sum', names, { binDirectory: '', signal });
     const sums = output.split('\0').map((line) => line.slice(0, 64));
@@ -53,7 +53,7 @@ interface Walked {
   readonly files: readonly string[];
 }
 
-/** Sorted; links are not followed: nothing in a backup leads out of it. */
+/** Lists the tree in sorted order. Rejects symlinks, because a backup must be self-contained. */
 async function walk(folder: string, below: string): Promise<Walked> {
   const directories: string[] = [];
   const files: string[] = [];

@@ -1,7 +1,7 @@
 /**
- * One database of a dump, put into the running primary. One that exists is renamed first, and removed
- * when the new one is whole: whatever happens in between, it is still there. Roles are not touched:
- * their passwords of then would replace those of now, that of the standbys among them.
+ * Loads one database from a dump into the running primary. An existing database is renamed, and
+ * dropped only after the load succeeds, so it survives any failure. Roles are not restored, because
+ * their old passwords would replace the current ones, including the replication password.
  */
 import { join } from 'node:path';
 import { readText } from '../../adapters/postgres/durable-files';
@@ -35,7 +35,7 @@ export interface LoadOptions {
 }
 
 const TIMEOUT_MS = 60_000;
-/** pgswarm itself and pg_restore are connected to them. */
+/** These databases cannot be replaced, because pgswarm and pg_restore connect to them. */
 const OURS: readonly string[] = ['postgres', 'template1'];
 
 const attemptOf = (order: LoadOrder): string => `loading ${describeLoad(order)}`;
@@ -61,7 +61,7 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
         'PostgreSQL takes no writes for now: see what status says of its data volume',
       );
     }
-    // What an interrupted DROP DATABASE has left cannot be used, nor renamed.
+    // An interrupted DROP DATABASE leaves an invalid database that cannot be used or renamed.
     const halfDropped = await connection.query(IS_INVALID, { values: [order.database], timeoutMs });
     if (order.replace && halfDropped.length > 0) await drop(connection, order.database);
     const isThere = await exists(connection, order.database);
@@ -129,7 +129,7 @@ async function restore(
   );
 }
 
-/** Whose the database is that a failure leaves, is not certain enough to remove it. */
+/** Does not drop the database after a failure, because this load may not have created it. */
 async function make(
   connection: LocalConnection,
   order: LoadOrder,
@@ -148,7 +148,7 @@ async function make(
   }
 }
 
-/** Nobody can connect to a database while it is renamed, nor afterwards under its old name. */
+/** Clients cannot connect to the old database during or after the rename. */
 async function replace(
   connection: LocalConnection,
   { id, database }: LoadOrder,
@@ -193,7 +193,7 @@ async function replace(
   });
 }
 
-/** A template is refused, until it is none. */
+/** Clears the template flag first, because PostgreSQL refuses to drop a template. */
 async function drop(connection: LocalConnection, database: string): Promise<void> {
   const timeoutMs = TIMEOUT_MS;
   const name = quoteName(database);

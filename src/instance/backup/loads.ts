@@ -1,4 +1,4 @@
-/** Dumps that this server is told to load while it is primary: each once, whatever becomes of it. */
+/** Executes orders to load a dump on the primary. Each order runs once, even if it fails. */
 import { type Log } from '../../adapters/log';
 import { type LoadOrder, type LoadWork } from '../../core/backup/load';
 import { messageOf } from '../../core/errors';
@@ -27,7 +27,7 @@ export class Loads {
     return this.#work;
   }
 
-  /** One that is under way is never given up for another one: it would leave a part of a database. */
+  /** A new order never interrupts a running load, which would leave a partial database. */
   obey(order: LoadOrder | null): void {
     if (order === null || order.id === this.#work?.id || this.#work?.state === 'running') return;
     void this.#carryOut(order);

@@ -1,7 +1,7 @@
 /**
- * One database of a dump, put into a running server. The superuser makes what is defined; the rows are
- * written by a role that may do as much as the owners of their tables. Checks of an application run with each
- * row, and whoever has written them must not become superuser by it.
+ * Restores one database from a dump into a running server. The superuser creates the schema, but a
+ * role with only the table owners' privileges loads the rows. Constraints run application code for
+ * each row, and its authors must not gain superuser privileges that way.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -26,12 +26,11 @@ import { ROWS_ROLE } from '../../core/names';
 import { DATA_IN_CLOSED_SCHEMAS, GRANT_OWNER_PRIVILEGES } from './row-privileges';
 
 export interface RestoreOptions extends ProgramOptions {
-  /** Of the server. */
   readonly address: LocalAddress;
   readonly database: string;
-  /** false: it is there already, as `template1` is. */
+  /** Whether to create the database. False if it already exists, like `template1`. */
   readonly isMade: boolean;
-  /** false: only what is defined. */
+  /** False restores only the schema. */
   readonly withRows: boolean;
 }
 
@@ -52,9 +51,9 @@ interface Part {
   readonly section: RestoreSection;
   readonly create: boolean;
   readonly database: string;
-  /** A file that lists what of it (manual: pg_restore, `--use-list`). */
+  /** A file that lists the entries to restore (manual: pg_restore, `--use-list`). */
   readonly list?: string;
-  /** Of the role that writes rows; absent: the superuser does it. */
+  /** Password of the role that loads rows. If absent, pg_restore connects as the superuser. */
   readonly password?: string;
 }
 
@@ -134,7 +133,10 @@ async function writeAsOwners(
   await write(lines.filter(isClosed));
 }
 
-/** A role for this one time. One that an interrupted restore has left is used again. */
+/**
+ * Runs `use` with a temporary role. Reuses a role left by an interrupted restore if it cannot be
+ * dropped.
+ */
 async function withRowsRole(
   connection: LocalConnection,
   database: string,
@@ -151,7 +153,7 @@ async function withRowsRole(
     try {
       await run(`drop role ${ROWS_ROLE}`);
     } catch (error) {
-      // Something of it is in another database, from a restore that was interrupted there.
+      // An interrupted restore may have left the role with dependencies in another database.
       await run(`alter role ${ROWS_ROLE} nologin password null`);
       if ((error as { code?: unknown }).code !== DEPENDENT_OBJECTS_STILL_EXIST) throw error;
     }

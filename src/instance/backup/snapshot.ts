@@ -1,6 +1,6 @@
 /**
- * A copy of the whole server by the file system, while PostgreSQL runs and is written to: cloned in no
- * time where data and archive volume share a file system that can, otherwise read and written.
+ * Takes an online file-level backup. Files are cloned almost instantly if the data and archive
+ * volumes share a file system with reflink support, and copied otherwise.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readFile, stat } from 'node:fs/promises';
@@ -23,11 +23,15 @@ import { findRoomTrouble } from './disk-space';
 import { type Content, type Taking } from './taking';
 
 const WAL = 'pg_wal';
-/** What has a name in it ending in `.done` is not archived again: the last segment may be half full. */
+/**
+ * Copied segments are marked `.done` here to prevent archiving, because the last may be incomplete.
+ */
 const STATUS = 'archive_status';
 const LABEL = 'backup_label';
 
-/** Data and the WAL that makes it whole, so that it can be restored without an archive. */
+/**
+ * Includes the WAL needed for consistency, so that the backup can be restored without an archive.
+ */
 export async function writeSnapshot(directory: string, taking: Taking): Promise<Content> {
   const { source, signal } = taking;
   const { binDirectory } = source;
@@ -74,7 +78,9 @@ async function copyRunningServer(data: string, taking: Taking): Promise<readonly
   }
 }
 
-/** As much of it as the label asks for, of every timeline that a standby came through meanwhile. */
+/**
+ * Copies the WAL that the backup label requires, across any timeline switches during the backup.
+ */
 async function copyWal(
   { start, stopLsn, timeline }: EndedBackup,
   copying: CopyOptions,
@@ -106,7 +112,7 @@ async function copyWal(
   return ranges;
 }
 
-/** As PostgreSQL would have made it, so that pg_verifybackup can compare. */
+/** Writes a manifest in PostgreSQL's format, so that pg_verifybackup can check the backup. */
 async function writeManifest(
   data: string,
   wal: readonly BackupWal[],

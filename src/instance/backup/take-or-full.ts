@@ -1,6 +1,6 @@
 /**
- * An incremental backup, or a full one where that cannot be: where the changes since its parent are
- * not known, say, or a standby has replayed next to nothing since.
+ * Falls back to a full backup if an incremental one is impossible, e.g. because WAL summaries are
+ * missing or a standby has replayed too little since the parent backup.
  */
 import { type Log } from '../../adapters/log';
 import { type CataloguedBackup } from '../../core/backup/backup';
@@ -8,7 +8,9 @@ import { OperatingError } from '../../core/errors';
 import { takeBackup } from './take';
 import { type TakeOptions } from './taking';
 
-/** A full one would meet them as well, or they pass. */
+/**
+ * Errors that do not trigger the fallback, because they are transient or affect full backups too.
+ */
 const NOT_OF_THE_PARENT: readonly string[] = [
   'ArchiveVolumeFull',
   'BackupBusy',

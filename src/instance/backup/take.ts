@@ -1,6 +1,4 @@
-/**
- * Takes a backup of this server's own PostgreSQL into its archive: what is common to all methods.
- */
+/** The steps that all methods share when backing up the local server to its archive volume. */
 import { join } from 'node:path';
 import { writeDurably } from '../../adapters/postgres/durable-files';
 import { BACKUP_FACTS } from '../../adapters/postgres/sql';
@@ -25,7 +23,7 @@ import { writeSnapshot } from './snapshot';
 import { type Content, type TakeOptions, type Taking } from './taking';
 
 const FACTS_TIMEOUT_MS = 60_000;
-/** Small, and in every data directory. */
+/** Used to probe for reflink support, because it is small and always exists. */
 const VERSION_FILE = 'PG_VERSION';
 
 type Write = (directory: string, taking: Taking) => Promise<Content>;
@@ -43,8 +41,8 @@ interface Facts {
 }
 
 /**
- * Durable when this returns; when it throws, nothing is left of it. A backup of that name that is
- * there already is the answer: an order may come twice.
+ * The backup is durable on return, and a failure leaves nothing behind. An existing backup with the
+ * same ID is returned as is, because an order may be delivered twice.
  */
 export async function takeBackup(options: TakeOptions): Promise<CataloguedBackup> {
   const { order, catalogue, signal } = options;
@@ -93,7 +91,7 @@ async function fill(directory: string, facts: Facts, taking: Taking): Promise<Ca
   return await catalogue.commit(directory, backup, list);
 }
 
-/** Everything that can be known to go wrong is found out before anything is written. */
+/** Checks for predictable failures before anything is written. */
 async function prepare(options: TakeOptions): Promise<Facts> {
   const { order, source, catalogue } = options;
   const [facts] = await source.connection.query<Facts>(BACKUP_FACTS, {
@@ -123,7 +121,7 @@ async function prepare(options: TakeOptions): Promise<Facts> {
   return facts;
 }
 
-/** What shares its blocks with the data takes room only when that changes. */
+/** A reflink copy needs no space until the original data changes. */
 async function bytesNeeded(
   { order, source, catalogue }: TakeOptions,
   databaseBytes: number,

@@ -1,4 +1,4 @@
-/** What a method of backup is given, and what it says of its work. */
+/** Input and result types of the backup methods. */
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Backup, type BackupOrder } from '../../core/backup/backup';
 import { type BackupProgress } from '../../core/backup/base-backup';
@@ -6,16 +6,16 @@ import { type ListedFile } from '../../core/backup/stored-list';
 import { type Machine } from '../../core/postgres/settings';
 import { type BackupCatalogue, type StoredBackup } from './catalogue';
 
-/** The server that is backed up, and what is noted of it. */
+/** The server to back up, and the metadata recorded with the backup. */
 export interface BackupSource {
   readonly cluster: string;
   readonly machine: Machine;
-  /** Empty: PostgreSQL's programs are found in PATH. */
+  /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
   readonly dataDirectory: string;
-  /** One of its own: pg_database_size takes its time. */
+  /** A dedicated connection, because pg_database_size can be slow. */
   readonly connection: Pick<LocalConnection, 'query'>;
-  /** The document that the cluster was made from. */
+  /** The cluster's spec document. */
   readonly spec: unknown;
 }
 
@@ -27,18 +27,18 @@ export interface TakeOptions {
   readonly onProgress: (progress: BackupProgress) => void;
 }
 
-/** What a method needs. */
+/** The input of a backup method. */
 export interface Taking extends TakeOptions {
-  /** The backup to which only the changes are stored. */
+  /** The parent of an incremental backup, or null for a full backup. */
   readonly parent: StoredBackup | null;
-  /** The beginning of every sentence about it. */
+  /** Prefix for error messages. */
   readonly attempted: string;
 }
 
-/** What a method has put into a directory, durably. */
+/** Describes the files that a backup method has written and synced. */
 export interface Content extends Pick<Backup, 'wal' | 'format' | 'compression'> {
-  /** Files whose SHA-256 was computed already, by their path from the directory on. */
+  /** Files whose SHA-256 is already known, by path relative to the backup directory. */
   readonly known: ReadonlyMap<string, ListedFile>;
-  /** What somebody should know who relies on it. */
+  /** A caveat for users of the backup. */
   readonly remark?: string;
 }

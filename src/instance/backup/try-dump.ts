@@ -1,7 +1,7 @@
 /**
- * Restores a dump, as `load` does it, into a PostgreSQL of its own that is then thrown away. Nothing
- * else tells whether it can be: pg_dump writes what PostgreSQL will not take, as when an index calls
- * a function that relies on a search_path. Without room for the data only its definitions are restored.
+ * Verifies a dump by restoring it into a temporary server, the same way as `load`. No other check
+ * is conclusive, because pg_dump can produce output that PostgreSQL rejects, e.g. if an index calls
+ * a function that depends on search_path. If disk space is short, only the schema is restored.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,19 +29,19 @@ export interface TryOptions {
   readonly signal: AbortSignal;
 }
 
-/** No other program listens in the directory: any will do. */
+/** Any port works, because the socket directory is private. */
 const PORT = 5432;
 const TIMEOUT_MS = 60_000;
-/** WAL and the templates of the trial itself. */
+/** Space for the temporary server's WAL and template databases. */
 const OWN_BYTES = 512 * 1024 ** 2;
-/** They say nothing about the dump. */
+/** Failures of the environment, which do not imply that the dump is bad. */
 const ELSEWHERE = /no space left|disk quota|connection to server|closed the connection|terminat/i;
-/** Made by initdb. */
+/** This error is harmless, because initdb creates the role. */
 const EXPECTED = /role "postgres" already exists/;
 
 interface Trial extends TryOptions {
   readonly address: LocalAddress;
-  /** Where the dump is. */
+  /** The directory that contains the dump. */
   readonly data: string;
   readonly isWhole: boolean;
 }
@@ -145,7 +145,7 @@ async function restoreAll(trial: Trial): Promise<string | null> {
   } finally {
     connection.close();
   }
-  // What is in template1 would be in the others, too, if that were restored first.
+  // Restore template1 last, so that the other databases do not inherit its contents.
   const databases = (JSON.parse(text) as readonly DumpedDatabase[]).toSorted(
     (a, b) => Number(a.name === 'template1') - Number(b.name === 'template1'),
   );
@@ -156,7 +156,7 @@ async function restoreAll(trial: Trial): Promise<string | null> {
   return null;
 }
 
-/** psql goes on after an error, as a person would with the role that is there already. */
+/** Runs psql without ON_ERROR_STOP, as in a manual restore, because one role already exists. */
 async function restoreGlobals(trial: Trial): Promise<string | null> {
   const { data, binDirectory, signal, address } = trial;
   const file = join(address.socketDirectory, GLOBALS);
@@ -188,7 +188,7 @@ async function restoreOne({ folder, name }: DumpedDatabase, trial: Trial): Promi
       withRows: isWhole,
       ...programOptions,
     });
-    // The data is read at least.
+    // At least check that the data is readable.
     if (!isWhole) await runProgram('pg_restore', ['--file=/dev/null', directory], programOptions);
     return null;
   } catch (error) {

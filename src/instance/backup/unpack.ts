@@ -1,4 +1,4 @@
-/** Makes a data directory of a backup, or of a full backup and its increments. */
+/** Builds a data directory from a full backup and any incremental backups. */
 import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
@@ -11,31 +11,31 @@ import { DATA, MANIFEST, type StoredBackup } from './catalogue';
 import { requireRoom } from './disk-space';
 
 export interface UnpackOptions {
-  /** Empty: PostgreSQL's programs are found in PATH. */
+  /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
   readonly signal: AbortSignal;
-  /** An empty directory, thrown away afterwards: increments that are packed are unpacked in it. */
+  /** An empty temporary directory for extracting the tar backups of an incremental chain. */
   readonly scratch: string;
   readonly onProgress?: (what: string) => void;
-  /** The copy is of no value after a crash, and nobody waits for it: not synced, and made gently. */
+  /** Skips syncing and runs at low priority, for a disposable copy that is not urgent. */
   readonly isThrowaway?: boolean;
 }
 
-/** The oldest, which is a full backup, first. */
+/** Oldest first, starting with the full backup. */
 export type Chain = readonly StoredBackup[];
 
 const UNFINISHED = '.part';
 const BASE = /^base\.tar(\.zst|\.lz4|\.gz)?$/;
 const WAL = /^pg_wal\.tar(\.zst|\.lz4|\.gz)?$/;
-/** Of a tablespace, by its number. */
+/** Matches a tablespace archive and captures its OID. */
 const TABLESPACE = /^(\d+)\.tar(\.zst|\.lz4|\.gz)?$/;
 const PROGRAMS: Readonly<Record<string, string>> = { '.zst': 'zstd', '.lz4': 'lz4', '.gz': 'gzip' };
-/** A standby is copied with the first of them; what the copy is to be, others say. */
+/** A backup of a standby contains `standby.signal`, but the caller chooses the recovery mode. */
 const SIGNALS = ['standby.signal', 'recovery.signal'];
 
 /**
- * Makes the data directory `destination`, which must not exist. It has that name only when all of
- * it is durable; before, it is called `<destination>.part`, which is thrown away by the next try.
+ * Creates the data directory `destination`, which must not exist. It is built as
+ * `<destination>.part` and renamed once durable. The next attempt deletes a leftover `.part`.
  */
 export async function materialise(
   chain: Chain,
@@ -60,8 +60,8 @@ export async function materialise(
 }
 
 /**
- * Fills an empty directory, ready for recovery, without a signal file: it is for the caller to say
- * how far to go. Its content is durable when this returns.
+ * Unpacks a chain into an empty directory, ready for recovery, and syncs it unless `isThrowaway`.
+ * Leaves no signal file, because the caller configures the recovery.
  */
 export async function fillFromBackup(
   chain: Chain,
@@ -93,7 +93,7 @@ export async function fillFromBackup(
   }
 }
 
-/** Puts the files of one backup into an empty directory, as they were copied; not durable yet. */
+/** Extracts the files of one backup into an empty directory, without syncing them. */
 export async function unpackFiles(
   { backup, directory }: StoredBackup,
   into: string,
@@ -132,7 +132,7 @@ export async function unpackFiles(
   await run('cp', '--archive', join(data, MANIFEST), into);
 }
 
-/** What its files take when they are unpacked; the WAL is never packed, and not in the manifest. */
+/** Estimates the unpacked size. The WAL is never compressed and is not listed in the manifest. */
 export async function unpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
   if (backup.format === 'plain') return backup.bytes;
   // PostgreSQL writes one line per file. Parsing the whole manifest would block the event loop.
@@ -144,7 +144,7 @@ export async function unpackedBytes({ backup, directory }: StoredBackup): Promis
   return bytes;
 }
 
-/** What a chain takes while it is put together. */
+/** Disk space needed while a chain is being combined. */
 export async function bytesOfChain(chain: Chain): Promise<number> {
   const each = await Promise.all(chain.map(unpackedBytes));
   return each.reduce((sum, bytes) => sum + bytes, 0);
@@ -162,7 +162,7 @@ function tarArguments(archive: string, into: string): readonly string[] {
   ];
 }
 
-/** Manual: "pg_combinebackup". It reads directories only, and syncs what it has written. */
+/** pg_combinebackup reads only plain directories, and syncs its output (see its manual page). */
 async function combine(chain: Chain, directory: string, options: UnpackOptions): Promise<void> {
   const inputs: string[] = [];
   for (const stored of chain) {
@@ -175,7 +175,7 @@ async function combine(chain: Chain, directory: string, options: UnpackOptions):
   });
 }
 
-/** Oldest first. */
+/** `inputs` must be ordered oldest first. */
 export const combineArguments = (inputs: readonly string[], output: string): readonly string[] => [
   `--output=${output}`,
   '--manifest-checksums=SHA256',

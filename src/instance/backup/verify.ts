@@ -1,7 +1,7 @@
 /**
- * Compares a backup with the manifest that was made of it, and reads the WAL in it (manual:
- * "pg_verifybackup"). PostgreSQL 17 verifies directories only: what is packed is unpacked first. A
- * dump is restored.
+ * Verifies a backup against its manifest and parses its WAL (manual: "pg_verifybackup"). Tar
+ * backups are extracted first, because PostgreSQL 17 verifies only directories. A dump is verified
+ * by restoring it.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,21 +20,21 @@ import { tryDump } from './try-dump';
 import { requireRoom } from './disk-space';
 import { unpackedBytes, unpackFiles } from './unpack';
 
-/** A note takes the place of the map when a backup is unpacked. */
+/** Ignored because unpacking replaces the tablespace map with pgswarm's own list of locations. */
 const OURS = [MAP_FILE, PLACES_FILE].map((name) => `--ignore=${name}`);
 
 export interface VerifyOptions {
   readonly catalogue: BackupCatalogue;
-  /** Empty: PostgreSQL's programs are found in PATH. */
+  /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
-  /** Whose PostgreSQL the backups are of. */
+  /** The server that was backed up. */
   readonly machine: Machine;
   readonly signal: AbortSignal;
 }
 
 /**
- * Says what is wrong with a backup, and keeps the result beside it. Throws when nothing could be
- * found out: that says nothing about the backup.
+ * Verifies a backup and stores the result with it. Throws if verification could not be completed,
+ * which does not imply that the backup is damaged.
  */
 export async function verifyBackup(id: string, options: VerifyOptions): Promise<Verification> {
   const { catalogue, signal } = options;
@@ -55,7 +55,9 @@ export async function verifyBackup(id: string, options: VerifyOptions): Promise<
   }
 }
 
-/** The manifest speaks of what is in the packed files; whether those are as written, the list. */
+/**
+ * Checks tar and dump files against the file list. The manifest covers only the extracted contents.
+ */
 async function findDamage(
   { backup, directory }: StoredBackup,
   { catalogue, signal }: VerifyOptions,
@@ -103,7 +105,7 @@ async function findProblem(
   });
 }
 
-/** In the words of PostgreSQL's programs; null when everything is as it was. */
+/** Returns the errors from pg_verifybackup or pg_waldump, or null if the backup is intact. */
 export async function compareWithManifest(
   directory: string,
   { binDirectory, signal }: Pick<VerifyOptions, 'binDirectory' | 'signal'>,
@@ -122,7 +124,7 @@ export async function compareWithManifest(
   }
 }
 
-/** As pg_verifybackup has it read, but for an end that pg_waldump does not understand. */
+/** Parses WAL as pg_verifybackup does, but adjusts an end LSN that pg_waldump would reject. */
 async function readWal(
   directory: string,
   { timeline, startLsn, stopLsn }: BackupWal,
