@@ -1,17 +1,17 @@
 /**
- * The guard's own process: it kills every process of PostgreSQL when the deadline that it was given
- * passes, or when the instance manager ends. It needs nothing of the manager but the pipe, and does
- * next to nothing else, so that it is small and always on time.
+ * The guard process. It kills all PostgreSQL processes when its deadline passes or the instance
+ * manager exits. It depends only on the pipe from the manager and does almost nothing else, so that
+ * it stays small and meets its deadline.
  *
- * Its arguments are the data directory and the manager's process id. Orders come line by line:
+ * Its arguments are the data directory and the manager's PID. It reads one command per line:
  *
- *   hold <ns> <ms>   kill at this moment of CLOCK_MONOTONIC, the same in all processes of a machine;
- *                    that much earlier as the machine is suspended for longer than these milliseconds
- *   release          there is nothing to guard
- *   here             the manager lives
- *   close            end, and leave PostgreSQL alone
+ *   hold <ns> <ms>   kill at <ns> on CLOCK_MONOTONIC, which all local processes share; total
+ *                    suspend time in excess of <ms> makes the deadline that much earlier
+ *   release          clear the deadline
+ *   here             the manager is alive
+ *   close            exit without killing PostgreSQL
  *
- * It says `ready` once it guards, and `killed <ms>`, with how late it was, when it had to kill.
+ * It prints `ready` once it is active, and `killed <ms>` after a kill that was <ms> late.
  */
 import { writeSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
@@ -20,12 +20,15 @@ import { suspendedMs } from '../../adapters/clock';
 import { killProcessesIn, processesIn } from '../../adapters/postgres/processes';
 
 const NS_PER_MS = 1_000_000;
-/** A manager that says nothing for so many turns is hung. A freeze of both counts as one turn. */
+/**
+ * The manager is considered hung after this many silent turns. A freeze of both processes counts as
+ * only one turn.
+ */
 const HUNG_TURNS = 10;
 const HUNG_TURN_MS = 100;
 /**
- * A timer stands still while the machine is suspended: so late it is noticed. Looking five times as often
- * would take every primary 1 % of a processor.
+ * Timers do not advance while the machine is suspended, so this bounds the delay in noticing a
+ * suspension. Polling five times as often would cost every primary 1% of a CPU.
  */
 const TIMER_MAX_MS = 50;
 
@@ -55,7 +58,7 @@ class GuardProcess {
     this.#setTimer();
   }
 
-  /** Nobody is left to move the deadline. */
+  /** The manager has exited, so the deadline can no longer be extended. */
   async orphaned(): Promise<void> {
     await killProcessesIn(this.#directory);
     process.exit(0);
@@ -65,8 +68,8 @@ class GuardProcess {
     clearTimeout(this.#timer);
     if (this.#deadlineNs === null) return;
     const leftMs = Math.ceil(-Number(this.#lateNs(this.#deadlineNs)) / NS_PER_MS);
-    // After a freeze the timer is late, and a deadline that was moved before may still be in the
-    // pipe. Immediates run when the event loop has read what there is to read.
+    // After a freeze, the timer fires late while a deadline extension may still be in the pipe.
+    // setImmediate lets the event loop read pending input first.
     const look = (): void => void setImmediate(() => void this.#look());
     this.#timer = setTimeout(look, Math.min(Math.max(leftMs, 0), TIMER_MAX_MS));
   }
@@ -100,11 +103,11 @@ class GuardProcess {
   }
 
   /**
-   * Its container ends with it and is started again. Its end ends the pipe, and with that, once
-   * more, what it may have started in its last moment.
+   * Kills the manager, which restarts the container. This also closes the pipe, so `orphaned` kills
+   * any process that the manager started at the last moment.
    */
   #killManager(): void {
-    // While it is the parent, its process id is nobody else's.
+    // As long as the manager is still the parent, its PID cannot have been reused.
     if (process.ppid !== this.#managerPid) return;
     process.kill(this.#managerPid, 'SIGKILL');
     complain('The instance manager hangs: PostgreSQL and the instance manager have been killed');
@@ -115,7 +118,7 @@ function say(line: string): void {
   write(1, line);
 }
 
-/** In the shape of the program's own log. */
+/** Logs an error in the instance manager's log format. */
 function complain(message: string): void {
   const timestamp = new Date().toISOString();
   write(2, JSON.stringify({ component: 'guard', level: 'error', message, timestamp }));
@@ -125,16 +128,16 @@ function write(descriptor: number, line: string): void {
   try {
     writeSync(descriptor, `${line}\n`);
   } catch {
-    // Nobody listens any more; what must be done is done all the same.
+    // The reader is gone, but fencing must proceed.
   }
 }
 
-/** Where it is allowed, before everything else that waits for a processor. */
+/** Requests the highest scheduling priority, if permitted. */
 function hurry(): void {
   try {
     setPriority(constants.priority.PRIORITY_HIGHEST);
   } catch {
-    // An ordinary user may not.
+    // Unprivileged users cannot raise their priority.
   }
 }
 
@@ -142,7 +145,7 @@ function main(): void {
   const [directory = '', managerPid] = process.argv.slice(2);
   const guard = new GuardProcess(directory, Number(managerPid));
   hurry();
-  // The first look takes longest, and must not be the one that counts.
+  // Warm up: the first process scan is the slowest, and must not happen at the deadline.
   processesIn(directory);
   let rest = '';
   const read = (part: string): void => {

@@ -1,6 +1,6 @@
 /**
- * The instance manager's side of the guard: a tiny process that outlives a manager that hangs, and
- * kills PostgreSQL at the deadline that it was given last.
+ * Controls the guard, a small watchdog process that kills PostgreSQL at the latest deadline it
+ * received, even if the instance manager hangs.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { extname, join } from 'node:path';
@@ -11,13 +11,13 @@ import { type Log } from '../../adapters/log';
 
 export interface Guard {
   /**
-   * Every process of PostgreSQL is killed at this moment, unless it is moved. On the clock of
-   * `elapsedMs` in the calling process.
+   * Sets or moves the deadline at which all PostgreSQL processes are killed, on the calling
+   * process's `elapsedMs` clock.
    */
   hold(deadlineMs: number): void;
-  /** Nothing may write: there is nothing to guard. */
+  /** Clears the deadline when there are no writes to guard against. */
   release(): void;
-  /** False: it has ended or could not be started; no primary may run without it. */
+  /** False if the guard has exited or failed to start. A primary must not run without it. */
   readonly isAlive: boolean;
   close(): void;
 }
@@ -26,11 +26,15 @@ export interface GuardOptions {
   /** PostgreSQL's data directory; it need not exist yet. */
   readonly directory: string;
   readonly log: Log;
-  /** It has ended. It is started again by itself; `isAlive` is false meanwhile. */
+  /**
+   * Called when the guard exits. It is restarted automatically, and `isAlive` is false until then.
+   */
   readonly onEnd: () => void;
-  /** It guards: `isAlive` has become true. */
+  /** Called when `isAlive` becomes true. */
   readonly onReady?: () => void;
-  /** It has killed PostgreSQL: nobody else did at the end of the lease. */
+  /**
+   * Called when the guard killed PostgreSQL because it was not stopped before the lease expired.
+   */
   readonly onKill?: () => void;
 }
 
@@ -40,17 +44,19 @@ export function startGuard(options: GuardOptions): Guard {
 
 type Child = ChildProcessByStdio<Writable, Readable, null>;
 
-/** Measured: 6 to 10 MB of private memory, which is what builds of Node need for nothing at all. */
+/**
+ * With these options the guard was measured at 6 to 10 MB of private memory, the baseline for Node.
+ */
 const NODE_OPTIONS = ['--max-semi-space-size=1', '--always-sparkplug', '--v8-pool-size=0'];
 const PROGRAM = join(__dirname, `guard-process${extname(__filename)}`);
-/** Where the sources run as they are, so does the guard. */
+/** When running from TypeScript sources, the guard needs a loader too. */
 const LOADER = PROGRAM.endsWith('.ts') ? loaderOfSources(process.execArgv) : [];
-/** What this program itself was started with, if that was anything. */
+/** Reuses this process's Node options, if it has any. */
 function loaderOfSources(own: readonly string[]): readonly string[] {
   return own.length > 0 ? own : ['--require', 'ts-node/register/transpile-only'];
 }
 
-/** One that ends as soon as it is started is started ever more rarely. */
+/** Backoff for restarting a guard that exits during startup. */
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 5000;
 const NS_PER_MS = 1_000_000;
@@ -62,7 +68,7 @@ class RestartedGuard implements Guard {
   #isClosed = false;
   #retryMs = RETRY_MS;
   #retry: NodeJS.Timeout | undefined;
-  /** What the guard was told last, `Infinity` for a release; one that is started anew is told too. */
+  /** The latest deadline, or `Infinity` after a release. It is resent to a restarted guard. */
   #deadlineMs: number | null = null;
 
   constructor(options: GuardOptions) {
@@ -106,15 +112,15 @@ class RestartedGuard implements Guard {
     const programArguments = [...NODE_OPTIONS, ...LOADER, PROGRAM, directory, String(process.pid)];
     const child = spawn(process.execPath, programArguments, {
       cwd: __dirname,
-      // A terminal's Ctrl-C is not for it.
+      // Keep a terminal's Ctrl-C from reaching the guard.
       detached: true,
       stdio: ['pipe', 'pipe', 'inherit'],
-      // Nothing inherited that Node would read; one arena is enough for one thread.
+      // Inherit no variables that affect Node. One malloc arena is enough for one thread.
       env: { MALLOC_ARENA_MAX: '1' },
     });
     this.#child = child;
     createInterface(child.stdout).on('line', (line) => this.#hear(line));
-    // A pipe that breaks is the end of the guard, which is noticed anyway.
+    // A broken pipe means that the guard exited, which is handled below.
     child.stdin.on('error', () => undefined);
     child.once('error', (error) => this.#ended({ error: error.message }));
     child.once('exit', (code, signal) => this.#ended({ code, signal }));
@@ -130,7 +136,7 @@ class RestartedGuard implements Guard {
       this.#options.onReady?.();
     }
     if (word === 'killed') {
-      // The guard waits for a sign of life, and remembers no deadline.
+      // The guard has cleared its deadline, and kills the manager unless it responds.
       this.#deadlineMs = null;
       this.#child?.stdin.write('here\n');
       this.#options.onKill?.();
@@ -152,8 +158,8 @@ class RestartedGuard implements Guard {
 }
 
 /**
- * The moment on CLOCK_MONOTONIC, if the machine is not suspended before. That clock is read first: if this process is held up between the
- * two readings, the deadline comes out too early, never too late.
+ * Converts a deadline to CLOCK_MONOTONIC, assuming no suspension until then. That clock is read
+ * first, so that a delay between the two readings makes the deadline earlier, never later.
  */
 function monotonicNs(deadlineMs: number): bigint {
   const nowNs = process.hrtime.bigint();

@@ -1,7 +1,7 @@
 /**
- * The heartbeat: reports at the pace that the leader asks for, and at once when something of note
- * has changed. An answer that is late holds nothing up: the next report goes out while it may still come.
- * Beside it a watch, so that a new assignment arrives at once too.
+ * Sends reports at the interval that the leading operator requests, and immediately after a
+ * significant change. A late response does not block the next report. A concurrent long poll (the
+ * watch) receives new assignments without delay.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ControlAnswer, type ControlPort } from '../../adapters/control/client';
@@ -16,13 +16,15 @@ export interface HeartbeatsPorts {
   readonly identity: Identity;
   readonly control: ControlPort;
   readonly log: Log;
-  /** The present, newer than the report before. */
+  /** Returns the current report, with a new sequence number. */
   report(): Report;
-  /** The answer to a report that was begun at `sentAtMs`; returns how long until the next one. */
+  /**
+   * Handles the response to a request sent at `sentAtMs`. Returns the delay until the next report.
+   */
   accept(answer: ControlAnswer, sentAtMs: number): number;
 }
 
-/** A watch that failed is set up again after this long, doubled each time. */
+/** Initial delay before retrying a failed watch. It doubles with each failure. */
 const WATCH_RETRY_MS = 100;
 const WATCH_RETRY_MAX_MS = 1000;
 
@@ -37,7 +39,7 @@ export class Heartbeats {
   #beatAtMs = elapsedMs();
   #answeredAtMs: number | null = null;
   #sent = 0;
-  /** The last report that was answered. */
+  /** The number of the latest report that was answered. */
   #answered = 0;
   #newest: ControlAnswer | null = null;
   #everyMs = HEARTBEAT_MS;
@@ -46,7 +48,7 @@ export class Heartbeats {
     this.#ports = ports;
   }
 
-  /** Since the loop last came round. */
+  /** Time since the last heartbeat was sent. */
   get ageMs(): number {
     return elapsedMs() - this.#beatAtMs;
   }
@@ -55,12 +57,12 @@ export class Heartbeats {
     return this.#answeredAtMs === null ? null : elapsedMs() - this.#answeredAtMs;
   }
 
-  /** Beats until `stop` is called. */
+  /** Sends heartbeats until `stop` is called. */
   async run(): Promise<void> {
     await Promise.all([this.#beatAlways(), this.#watchAlways()]);
   }
 
-  /** Something of note has changed: report it at once, or right after the report in flight. */
+  /** Sends a report immediately, or right after the one in flight. */
   beatNow(): void {
     this.#isPoked = true;
     this.#poke();
@@ -71,7 +73,7 @@ export class Heartbeats {
     this.#poke();
   }
 
-  /** One report, answered or not; how long until the next. */
+  /** Sends one report and returns the delay until the next, even if the request fails. */
   async beat(): Promise<number> {
     const { control } = this.#ports;
     const sentAtMs = elapsedMs();
@@ -79,7 +81,7 @@ export class Heartbeats {
     this.#beatAtMs = sentAtMs;
     try {
       const answer = await control.beat(this.#ports.report());
-      // What a newer report was told is newer, and its lease is longer.
+      // A later report was already answered, with a newer assignment and a longer lease.
       if (number < this.#answered) return HEARTBEAT_MS;
       this.#answered = number;
       return this.#accept(answer, sentAtMs);
@@ -89,7 +91,7 @@ export class Heartbeats {
     }
   }
 
-  /** What was answered before, and arrives only now, is not obeyed any more. */
+  /** Applies a response, unless a newer one has already arrived. */
   #accept(answer: ControlAnswer, sentAtMs: number): number {
     this.#noteContact(null);
     this.#answeredAtMs = elapsedMs();
@@ -109,7 +111,7 @@ export class Heartbeats {
     }
   }
 
-  /** The next report waits for this one's answer as long as for any other. */
+  /** Waits at most one heartbeat interval for the response, then lets the next report go out. */
   async #unlessLate(beat: Promise<number>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<number>((resolve) => {
@@ -142,7 +144,10 @@ export class Heartbeats {
     }
   }
 
-  /** A leader that breaks off may be gone: the next report finds the new one. */
+  /**
+   * A failed watch triggers a heartbeat, which finds the new leading operator if the old one is
+   * gone.
+   */
   async #watch(digest: string): Promise<boolean> {
     const { control, identity } = this.#ports;
     const { cluster, server, bootId } = identity;
@@ -177,7 +182,7 @@ export class Heartbeats {
   }
 }
 
-/** By a later answer of the same leader. */
+/** Whether a later response from the same leading operator supersedes `answer`. */
 const isOvertaken = (answer: HeartbeatAnswer, newest: HeartbeatAnswer): boolean =>
   answer.assignment.leaderEpoch === newest.assignment.leaderEpoch &&
   (answer.atMs ?? Infinity) < (newest.atMs ?? -Infinity);

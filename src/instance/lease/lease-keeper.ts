@@ -1,8 +1,8 @@
 /**
- * How long this instance may go on as primary, and what happens when that ends. The leader grants
- * leases, the peers give promises; both move one deadline, which is counted from the moment in
- * which they were asked. While PostgreSQL may write the deadline is guarded twice: here, by an
- * orderly stop that escalates, and by the guard, which needs nothing of this process.
+ * Tracks the primary's lease and fences PostgreSQL when it expires. Leases from the leading
+ * operator and promises from peers extend the same deadline, measured from when the request was
+ * sent. While PostgreSQL can accept writes, the deadline is enforced twice: here, by an escalating
+ * shutdown, and by the guard, which does not depend on this process.
  */
 import { elapsedMs, suspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
@@ -21,39 +21,42 @@ export interface LeaseKeeperPorts {
   readonly guard: Guard;
   readonly peers: PeersPort;
   readonly log: Log;
-  /** What may be done has become different. */
+  /** Called when the permission to start or promote may have changed. */
   readonly onChange: () => void;
-  /** PostgreSQL is stopped; `message` says it of it. */
+  /** Called when fencing begins. `message` completes a sentence whose subject is PostgreSQL. */
   readonly onFence: (reason: 'LeaseEnded' | 'GuardGone', message: string) => void;
 }
 
-/** A leader that has not answered for this long is given up for the moment: the peers are asked. */
+/** Ask the peers for promises if the leading operator has not responded for this long. */
 const SILENCE_MS = 1500;
-/** So long before the fence they are asked in any case: a leader may only grant what it has left. */
+/**
+ * Always ask the peers this long before fencing. A lease may be short, because an operator cannot
+ * grant more than its own remaining leadership.
+ */
 const ASK_BEFORE_MS = 1500;
-/** After a refusal the peers are asked again so soon: one of them may only have been restarting. */
+/** Retry soon after a refusal, because a peer may only have been restarting. */
 const ASK_AGAIN_MS = 300;
-/** The guard acts a moment after the instance manager would have: only when that hangs. */
+/** The guard's deadline is slightly later, so that it acts only if the instance manager hangs. */
 const GUARD_AFTER_MS = 50;
-/** A guard that has ended is started again at once; without one no primary goes on for longer. */
+/** How long a primary may run without a guard. A guard that exits is restarted immediately. */
 const GUARDLESS_MS = 2000;
-/** A start or a promotion must have this long before a fence would interrupt it again. */
+/** Minimum time left before fencing for a start or promotion to be allowed. */
 const START_ROOM_MS = 500;
 
 type Outlook = 'unlimited' | 'granted' | 'over';
 
 export class LeaseKeeper {
   readonly #ports: LeaseKeeperPorts;
-  /** What this instance was last told as primary; null while it never was. */
+  /** The term and contract of the last primary assignment, or null if there has been none. */
   #told: { readonly term: number; readonly contract: Contract | null } | null = null;
   #isPrimary = false;
   #deadlineMs = -Infinity;
-  /** The part of it that leaders have granted, without what peers have promised. */
+  /** The deadline from operator leases alone, excluding peer promises. */
   #grantedUntilMs = -Infinity;
   #timer: NodeJS.Timeout | null = null;
   #nextAskMs = 0;
   #isAsking = false;
-  /** The deadline was last moved by promises. */
+  /** Whether the last extension came from peer promises. */
   #isFailsafe = false;
   #guardLostAtMs: number | null = null;
   #isFencing = false;
@@ -63,12 +66,13 @@ export class LeaseKeeper {
     this.#ports = ports;
   }
 
-  /** An answer of the leader to a report that was sent at `sentAtMs`. */
+  /** Handles the operator's response to a report sent at `sentAtMs`. */
   answered({ assignment, leaseMs }: HeartbeatAnswer, sentAtMs: number): void {
     const { task, term } = assignment;
     this.#isPrimary = task.kind === 'primary';
     if (task.kind === 'primary') this.#tell(term, task.contract);
-    // A primary that is stopped in order for a switchover has a lease, too: it may take its time.
+    // A primary that is stopping for a switchover also gets a lease, so that it can shut down
+    // cleanly.
     if (leaseMs !== null && this.#told?.term === term) {
       this.#grantedUntilMs = Math.max(this.#grantedUntilMs, sentAtMs + leaseMs);
       this.#extend(sentAtMs, leaseMs);
@@ -90,7 +94,7 @@ export class LeaseKeeper {
     return this.#contract === null ? null : Math.max(0, this.#deadlineMs - elapsedMs());
   }
 
-  /** To be called when PostgreSQL began or ceased to be able to write. */
+  /** Call whenever `postgres.mayWrite` changes. */
   refresh(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
@@ -107,7 +111,7 @@ export class LeaseKeeper {
   }
 
   #tell(term: number, contract: Contract | null): void {
-    // A lease belongs to its term: what is left of an earlier one is worth nothing.
+    // A lease is valid only in its own term.
     const isNew =
       this.#told?.term !== term || (this.#told.contract === null) !== (contract === null);
     if (isNew) {
@@ -126,7 +130,7 @@ export class LeaseKeeper {
     return this.#told?.contract ?? null;
   }
 
-  /** Never shortened: what was granted stays granted. */
+  /** Never shortens the deadline, because earlier grants remain valid. */
   #extend(askedAtMs: number, leaseMs: number): void {
     this.#deadlineMs = Math.max(this.#deadlineMs, askedAtMs + leaseMs);
     const contract = this.#contract;
@@ -155,7 +159,7 @@ export class LeaseKeeper {
     );
   }
 
-  /** Moments of the fence on this process's clock. */
+  /** The times of the fencing steps, on the `elapsedMs` clock. */
   #times({ ttlMs }: Contract): {
     readonly stopAtMs: number;
     readonly quitAtMs: number;
@@ -194,7 +198,7 @@ export class LeaseKeeper {
         onChange();
       },
       (error: unknown) => {
-        // The guard is next; there is nothing milder left.
+        // The guard is the only remaining fallback.
         log.error('The fence has failed', { error: String(error) });
         this.#isFencing = false;
       },

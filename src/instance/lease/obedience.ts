@@ -1,9 +1,9 @@
-/** Which assignments are obeyed. Pure. */
+/** Pure functions that decide whether to accept an assignment. */
 import { endsPromises } from '../../core/failover/promise';
 import { type Assignment, type Task } from '../../core/protocol';
 import { type Identity } from '../local-state';
 
-/** Why a received assignment is not to be obeyed; null when it is. */
+/** Returns the reason for rejecting an assignment, or null if it is acceptable. */
 export function disobedience(
   received: Assignment,
   obeyed: Assignment | null,
@@ -34,7 +34,7 @@ const TASKS: Readonly<Record<Task['kind'], true>> = {
   'take-over': true,
 };
 
-/** A task of a later operator is none: what runs goes on, and the report says that it waits. */
+/** Turns an unknown task from a newer operator into `wait`, which leaves PostgreSQL as it is. */
 export function understood(received: Assignment): Assignment {
   const { kind } = received.task;
   if (kind in TASKS) return received;
@@ -42,12 +42,15 @@ export function understood(received: Assignment): Assignment {
   return { ...received, task: { kind: 'wait', because } };
 }
 
-/** A leader whose own leadership runs out grants less than this; one that renews it always grants more. */
+/**
+ * An operator grants a shorter lease than this only if it is failing to renew its own leadership.
+ */
 const LEASE_MIN_MS = 3000;
 
 /**
- * Another contract ends what peers have promised under the one before: it is taken over only together
- * with a lease that lasts until they can be asked anew, and until then everything stays as it is.
+ * Whether to defer an assignment. A new contract voids the promises given under the old one, so it
+ * is accepted only with a lease long enough to ask the peers again. Until then, the previous
+ * assignment stays in effect.
  */
 export function isPremature(
   { task, term }: Assignment,
