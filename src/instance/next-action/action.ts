@@ -1,4 +1,4 @@
-/** All that an instance can do, one at a time, and when what is under way is not wanted any more. */
+/** The actions that an instance performs, one at a time, and the rules for aborting them. */
 import { type Lsn } from '../../core/postgres/lsn';
 import { type RestoreOrder } from '../../core/restore/bootstrap';
 import { type RestoreWish } from '../../core/restore/task';
@@ -9,63 +9,71 @@ export type Action =
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Copy the data from another server's folder on shared storage. */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
-  /** Remove the own copy of data that another server has taken over. */
+  /** Delete the local copy of data that another server has taken over. */
   | { readonly kind: 'discard-data' }
   | { readonly kind: 'start-primary' }
-  /** No upstream: the one that was configured last. */
+  /** A null `upstream` keeps the last configured one. */
   | {
       readonly kind: 'start-standby';
       readonly upstream: Upstream | null;
-      /** The upstream has all that this server has, and need not be asked. */
+      /** The upstream is known to have all of this server's WAL, so no comparison is needed. */
       readonly isAligned?: true;
     }
-  /** Look whether this server can follow the upstream as it is; stops it when it runs. */
+  /**
+   * Check whether this server can follow the upstream without a rewind. Stops it if it is running.
+   */
   | { readonly kind: 'compare'; readonly upstream: Upstream; readonly suspicion: string | null }
   | { readonly kind: 'rewind'; readonly upstream: Upstream; readonly because: string }
   | {
       readonly kind: 'reclone';
       readonly upstream: Upstream;
       readonly because: string;
-      /** A person's request: whatever the present data are. Absent: nothing else leads back. */
+      /**
+       * Set if a user requested the reclone, whatever the state of the data. Absent for a last
+       * resort.
+       */
       readonly requestId?: string;
     }
-  /** It streams: nothing of the way back is needed any more. */
+  /** Clean up after a rejoin, once the standby is streaming. */
   | { readonly kind: 'settle' }
-  /** Do what can be done before a switchover, or undo it when there is none after all. */
+  /** Prepare for a switchover, or undo the preparation if it was cancelled. */
   | { readonly kind: 'get-ready'; readonly isAboutToChange: boolean }
   | { readonly kind: 'promote' }
-  /** Read again where PostgreSQL had ended. */
+  /** Reread the control data and the end of WAL. */
   | { readonly kind: 'inspect' }
   | { readonly kind: 'note-term'; readonly term: number }
   | { readonly kind: 'stop' }
-  /** `misledBy`: the address that led nowhere. */
+  /** `misledBy` is an address at which the upstream was unreachable. */
   | { readonly kind: 'follow'; readonly upstream: Upstream; readonly misledBy?: string }
-  /** Take WAL from nobody any more. */
+  /** Stop receiving WAL from any source. */
   | { readonly kind: 'leave-upstream' }
   | { readonly kind: 'reconfigure' }
   | { readonly kind: 'ensure-roles' }
   | { readonly kind: 'ensure-slots'; readonly slots: readonly string[] }
-  /** Slots that are mirrored here let WAL go that their standby has long had. */
+  /** Advance mirrored slots, releasing WAL that their standbys already have. */
   | { readonly kind: 'advance-slots'; readonly to: Readonly<Record<string, Lsn>> }
-  /** Inactive slots let go of old rows, so that VACUUM can remove them. */
+  /** Release the xmin of inactive slots, so that VACUUM can remove old rows. */
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }
   | { readonly kind: 'set-sync'; readonly sync: SyncSet | null }
-  /** Subscribers get a change when these slots' standbys have it; null: there are no subscribers. */
+  /**
+   * Make logical subscribers wait for the standbys of these slots. Null if there are no
+   * subscribers.
+   */
   | { readonly kind: 'set-awaited'; readonly slots: readonly string[] | null }
-  /** Logical slots from an earlier time as primary. */
+  /** Drop logical slots left from an earlier term as primary. */
   | { readonly kind: 'drop-outdated-slots'; readonly slots: readonly string[] }
   | { readonly kind: 'restart'; readonly requestId: string }
   | { readonly kind: 'checkpoint'; readonly changeId: string; readonly isAboutToStop?: true }
-  /** Recover the copy, or start it again, where nobody reaches it. */
+  /** Recover or restart the restored copy, isolated from clients. */
   | { readonly kind: 'start-restored'; readonly id: string }
-  /** Bring a copy into the place of the data, and set that aside. */
+  /** Replace the data directory with a restored copy, keeping the original. */
   | { readonly kind: 'restore'; readonly order: RestoreWish }
-  /** Bring the data from before back into its place; the copy is thrown away. */
+  /** Discard the restored copy and reinstate the original data directory. */
   | { readonly kind: 'leave-restored' }
-  /** The copy is the data from now on; what was set aside is removed. */
+  /** Accept the restored copy and delete the original data directory. */
   | { readonly kind: 'keep-restored' };
 
-/** Whether an action that is under way is not wanted any more, and may be broken off. */
+/** Whether a new task makes a running action obsolete, so that it may be aborted. */
 export function isSuperseded(action: Action, task: Task): boolean {
   if (task.kind === 'wait') return false;
   switch (action.kind) {
@@ -80,7 +88,8 @@ export function isSuperseded(action: Action, task: Task): boolean {
     case 'start-restored':
       return task.kind !== 'restored' || task.order.id !== action.id;
     case 'start-standby':
-      // Nothing else leads to this upstream any faster.
+      // Let an aligned start continue, because it is already the fastest way to follow this
+      // upstream.
       return (
         action.isAligned !== true || action.upstream === null || !goesOn(task, action.upstream)
       );
@@ -97,13 +106,13 @@ export function isSuperseded(action: Action, task: Task): boolean {
     case 'checkpoint':
       return task.kind !== 'primary' || task.checkpointFor !== action.changeId;
     default:
-      // The others are bounded and short; half done, they would only have to be done again. A
-      // rewind may be long, but half done it would be lost, and the data directory with it.
+      // The other actions are short, and would have to be repeated if aborted. A rewind may be
+      // long, but aborting it would destroy the data directory.
       return false;
   }
 }
 
-/** Another point or another source is another filling. */
+/** A different recovery target or restore source makes it a different initialization. */
 const isSameFilling = (
   { volumeId, restore }: Extract<Action, { kind: 'initialise' }>,
   task: Task,
@@ -118,7 +127,7 @@ const isWithdrawn = (requestId: string | undefined, task: Task): boolean =>
 const goesOn = (task: Task, upstream: Upstream): boolean =>
   follows(task, upstream) && task.kind === 'standby' && task.recloneFor === undefined;
 
-/** At another address there is another container of it, and nobody at the one before. */
+/** A new address means that the upstream's container was replaced and the old address is dead. */
 const follows = (task: Task, { server, address }: Upstream): boolean =>
   task.kind === 'standby' &&
   task.upstream.server === server &&

@@ -1,4 +1,4 @@
-/** What leads to a primary that runs, and keeps it as it should be. */
+/** Chooses the actions that start and maintain a primary. */
 import { type Task } from '../../core/protocol';
 import { type Action } from './action';
 import { isRunning, type LocalFacts } from './facts';
@@ -27,14 +27,16 @@ export function asPrimary(
       if (postgres.standbySignal) return [{ kind: 'start-standby', upstream: null }];
       return facts.mayBegin ? [{ kind: 'start-primary' }] : [];
     case 'standby':
-      // Nobody could tell it to be promoted, nor see that it is; it starts anew as one that answers.
+      // A warm standby accepts no connections, so it can be neither promoted nor observed. Restart
+      // it as a hot standby.
       if (postgres.isWarm === true) return [{ kind: 'stop' }];
       if (!facts.mayPromote) return [];
-      // The first commit after the promotion waits for the right standbys already.
+      // Set the synchronous standbys first, so that they apply to the first commit after promotion.
       return [...sync(facts, task.sync), { kind: 'promote' }];
     case 'primary':
       return [
-        // A commit must not count on a standby that subscribers are ahead of.
+        // This comes first, because a commit must not rely on a standby that subscribers are ahead
+        // of.
         ...awaited(facts, task),
         ...sync(facts, task.sync),
         ...readiness(facts, task.isAboutToStop),

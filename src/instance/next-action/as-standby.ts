@@ -1,4 +1,6 @@
-/** What leads to a standby that streams: as it is, by a rewind, or by a new copy. */
+/**
+ * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
+ */
 import { sourceOf } from '../../core/postgres/settings';
 import { type Task, type Upstream } from '../../core/protocol';
 import { isStreaming } from '../postgres/stream-failures';
@@ -27,14 +29,14 @@ export function asStandby(
   return [...recloning(facts, task, upstream), ...asItIs(facts, task, upstream)];
 }
 
-/** Whatever PostgreSQL does there, and whether or not it starts at all. */
+/** A requested reclone applies in any state, even if PostgreSQL cannot start. */
 export function recloning(
   { marks, isToLeave }: LocalFacts,
   { recloneFor: requestId }: Extract<Task, { kind: 'standby' }>,
   upstream: Upstream,
 ): readonly Action[] {
   if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
-  // The data that is to be replaced is set aside.
+  // The data to be replaced is currently set aside by a restore.
   if (marks.restored !== null) return [];
   return [{ kind: 'reclone', upstream, because: 'it was asked for', requestId }];
 }
@@ -52,7 +54,7 @@ function asItIs(
     case 'standby':
       if (facts.marks.strayLsn !== undefined && !facts.isToLeave) return [wayBack(facts, upstream)];
       return [
-        // First: there is little time for it.
+        // Switchover preparation is time-critical, so it comes first.
         ...readiness(facts, task.isRoleChanging),
         ...(facts.isToLeave
           ? leavingUpstream(facts)
@@ -71,7 +73,7 @@ function asItIs(
   }
 }
 
-/** What takes a connection. */
+/** Actions that need a database connection. */
 const asking = (facts: LocalFacts, task: Extract<Task, { kind: 'standby' }>): readonly Action[] => [
   ...sync(facts, task.sync),
   ...outdatedSlots(facts, task),
@@ -90,7 +92,10 @@ const alignedStart = (upstream: Upstream): Action => ({
   isAligned: true,
 });
 
-/** The upstream takes over, or has, where this primary has stopped: it can follow without a comparison. */
+/**
+ * Whether the upstream takes over exactly where this former primary stopped, so that no comparison
+ * is needed.
+ */
 const isAligned = (
   { postgres, marks, rejoin }: LocalFacts,
   { endsAt, upstream }: Extract<Task, { kind: 'standby' }>,
@@ -103,7 +108,10 @@ const isAligned = (
   marks.strayLsn === undefined &&
   rejoinOf(rejoin, upstream).suspicion === null;
 
-/** A standby starts as it is; whether it can go on shows then. A former primary is compared first. */
+/**
+ * A standby starts directly, and any divergence shows up afterwards. A former primary is compared
+ * with the upstream first.
+ */
 function wayBack({ postgres, marks, rejoin, isToLeave }: LocalFacts, upstream: Upstream): Action {
   const { strayLsn } = marks;
   const { suspicion, failed, ...known } = rejoinOf(rejoin, upstream);
@@ -112,7 +120,7 @@ function wayBack({ postgres, marks, rejoin, isToLeave }: LocalFacts, upstream: U
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal;
   if (standing === null && !marks.isHalfRewound) {
     if (isStandby && suspicion === null) {
-      // One that has left must not come back by being started again.
+      // A restart must not reattach a standby that has to stay detached.
       return { kind: 'start-standby', upstream: isToLeave ? null : upstream };
     }
     return { kind: 'compare', upstream, suspicion };
@@ -126,21 +134,27 @@ function wayBack({ postgres, marks, rejoin, isToLeave }: LocalFacts, upstream: U
   return name === 'start' ? { kind: 'start-standby', upstream } : { kind: name, upstream, because };
 }
 
-/** Problems of a stream that do not pass by themselves. */
+/** Streaming failures that do not resolve on their own. */
 export const SUSPICIOUS: readonly string[] = [
   'TimelineDiverged',
   'WalRemoved',
   'RecoveryImpossible',
 ];
 
-/** What another standby cannot give the primary can: the operator lets this one follow that then. */
+/**
+ * Skips cascaded standbys: if their source cannot serve them, the operator points them to the
+ * primary.
+ */
 function suspecting({ streamProblem }: LocalFacts, upstream: Upstream): readonly Action[] {
   if (upstream.through !== undefined) return [];
   if (streamProblem === null || !SUSPICIOUS.includes(streamProblem.reason)) return [];
   return [{ kind: 'compare', upstream, suspicion: streamProblem.message }];
 }
 
-/** One that is fed from the archives is whole when it runs: only then is it consistent. */
+/**
+ * An archive-fed standby never streams. It has rejoined once it is running, and therefore
+ * consistent.
+ */
 function settle(
   { postgres, marks, rejoin, streamProblem }: LocalFacts,
   { slot }: Upstream,
@@ -164,7 +178,10 @@ function following(
   return isThere ? [] : [{ kind: 'follow', upstream }];
 }
 
-/** The primary's own place counts, too: it is what a cascaded standby compares itself with. */
+/**
+ * Also compares the primary's address, because a cascaded standby verifies its WAL against the
+ * primary.
+ */
 function isSamePlace(known: Upstream, upstream: Upstream): boolean {
   const [from, to] = [sourceOf(known), sourceOf(upstream)];
   const isSource = from.host === to.host && from.port === to.port && known.slot === upstream.slot;
@@ -174,7 +191,7 @@ function isSamePlace(known: Upstream, upstream: Upstream): boolean {
   return isSource && isPrimary;
 }
 
-/** Nobody has to answer for where it is: its name is looked up with each connection. */
+/** Drops the fixed address, so that the host name is resolved for each connection. */
 function byName(upstream: Upstream): Upstream {
   if (upstream.through !== undefined) {
     const { address: _, ...source } = upstream.through;

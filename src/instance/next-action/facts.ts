@@ -1,4 +1,4 @@
-/** What an instance was told and what it sees of itself: all that its next action depends on. */
+/** The assignment and local observations that fully determine an instance's next action. */
 import { type SlotSeen } from '../../adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
 import { type Lsn } from '../../core/postgres/lsn';
@@ -12,11 +12,11 @@ import {
 import { type Rejoin } from '../rejoin/ladder';
 import { type VolumeMarks } from '../volume/volume';
 
-/** What the lease allows. */
+/** The operations that the lease permits. */
 export interface Permission {
-  /** PostgreSQL may be started as primary: there is a lease with room in it, or none is needed. */
+  /** PostgreSQL may start as primary: the lease has enough time left, or none is required. */
   readonly mayBegin: boolean;
-  /** It may be promoted: moreover, no promise to another primary is running. */
+  /** Like `mayBegin`, and no promise to another primary is in effect. */
   readonly mayPromote: boolean;
 }
 
@@ -28,41 +28,48 @@ export interface LocalFacts extends Permission {
   readonly marks: VolumeMarks;
   readonly rejoin: Rejoin | null;
   readonly postgres: PostgresReport;
-  /** The upstream written by this boot; null when unknown. */
+  /** The upstream configured since the instance manager started, or null if unknown. */
   readonly upstream: Upstream | null;
-  /** A standby is to take WAL from nobody. */
+  /** The standby must stop receiving WAL from any source. */
   readonly isToLeave: boolean;
-  /** It does not, since it was started. */
+  /** The standby has stopped receiving WAL. Reset when PostgreSQL starts. */
   readonly hasLeft: boolean;
-  /** The server has done what can be done before a switchover. */
+  /** The server is prepared for a switchover. */
   readonly isReadyToChange: boolean;
-  /** The server has been told the settings of the present assignment. */
+  /** The settings of the current assignment have been applied. */
   readonly hasSettings: boolean;
-  /** The roles have been looked at since the server became primary. */
+  /** Database roles have been reconciled since the server became primary. */
   readonly hasRoles: boolean;
-  /** null until seen. */
+  /** Null until the slots have been observed. */
   readonly slots: readonly SlotSeen[] | null;
   readonly logicalSlots: readonly LogicalSlotReport[];
-  /** For whose slots its subscribers wait, or will; null: there are none. */
+  /** The standby slots that logical subscribers are set to wait for. Null without subscribers. */
   readonly awaited: readonly string[] | null;
   readonly checkpointedFor: string | null;
-  /** `synchronous_standby_names` that the running server was told by this boot; null when unknown. */
+  /**
+   * The `synchronous_standby_names` that this process applied to the server, or null if unknown.
+   */
   readonly syncApplied: string | null;
   readonly restartedFor: string | null;
   readonly positions: Readonly<Record<string, Lsn>>;
-  /** The restore whose point was in none of the WAL: another attempt would end like that one. */
+  /**
+   * ID of a restore that ran out of WAL before its recovery target. A retry would fail the same
+   * way.
+   */
   readonly missed: string | null;
-  /** PostgreSQL was started where nobody reaches it: what it is does not count. */
+  /** PostgreSQL was started isolated from clients, so its role does not count in the cluster. */
   readonly isSecluded: boolean;
-  /** PostgreSQL does not run, and where it had ended cannot be read: it must not be started like that. */
+  /**
+   * PostgreSQL is stopped and its control data or end of WAL is unreadable, so it must not start.
+   */
   readonly isUnreadable: boolean;
-  /** Why PostgreSQL runs and has not answered for a while. */
+  /** Why the running server has been unresponsive for some time. */
   readonly silence: Problem | null;
   /** Why a standby has not been streaming for a while. */
   readonly streamProblem: Problem | null;
-  /** It has not been for longer than any change of role takes. */
+  /** Streaming has been failing for longer than any role change takes. */
   readonly isOutOfReach: boolean;
-  /** An address where the upstream was not. */
+  /** An address at which the upstream was unreachable. */
   readonly misledBy: string | null;
 }
 

@@ -1,11 +1,11 @@
 /**
- * What an instance does next: one action, from what it was told and what it sees of itself. Pure
- * and level-driven: the same facts give the same action, whatever happened before, so a lost,
- * repeated or late assignment does no harm.
+ * Chooses an instance's next action from its assignment and local state. The decision is pure and
+ * level-triggered: the same facts always give the same action, so lost, duplicated or late
+ * assignments are harmless.
  *
- * Kept here: nothing is ever started in an empty or foreign volume; a former primary starts only
- * when it is told its role; a data directory with `standby.signal` becomes primary only by a
- * promotion, which begins a new timeline.
+ * Invariants: PostgreSQL never starts on an empty or foreign volume. A former primary starts only
+ * after it is assigned a role. A data directory with `standby.signal` becomes primary only by
+ * promotion, which starts a new timeline.
  */
 import { type Problem, type Task, type Upstream, type VolumeTag } from '../../core/protocol';
 import { type RestoreWish } from '../../core/restore/task';
@@ -17,11 +17,13 @@ import { settings } from './upkeep';
 
 export interface Decision {
   readonly action: Action | null;
-  /** Why the task cannot be done; null when it is done, under way, or about to be. */
+  /** Why the task is blocked, or null if it is not. */
   readonly problem: Problem | null;
 }
 
-/** The next action; those whose kind has just failed are held back, and do not hold up others. */
+/**
+ * Skips the action kinds in `heldBack`, which failed recently, so that they do not block others.
+ */
 export function nextAction(facts: LocalFacts, heldBack: readonly Action['kind'][]): Decision {
   const problem = obstacle(facts);
   if (problem !== null) return { action: null, problem };
@@ -30,7 +32,7 @@ export function nextAction(facts: LocalFacts, heldBack: readonly Action['kind'][
   return { action, problem: facts.silence ?? (isIdle ? facts.streamProblem : null) };
 }
 
-/** An empty volume is what they are for, or nothing to them. */
+/** Tasks that accept an empty volume, because they populate it or do not use it. */
 const FILLING: readonly Task['kind'][] = ['initialise', 'clone', 'take-over', 'idle'];
 
 function obstacle({ task, volume, marks }: LocalFacts): Problem | null {
@@ -100,14 +102,14 @@ function actionsWanted(facts: LocalFacts): readonly Action[] {
   }
 }
 
-/** On shared storage, where the data is another server's. */
+/** With shared storage, a server is idle while another server owns the data. */
 function asIdle({ postgres, volume }: LocalFacts, isOutdated: boolean): readonly Action[] {
   if (isRunning(postgres)) return [{ kind: 'stop' }];
   const isThere = volume.kind === 'tagged' && postgres.state === 'stopped';
   return isThere && isOutdated ? [{ kind: 'discard-data' }] : [];
 }
 
-/** A restored copy is in the place of the data, and that is what is wanted now. */
+/** Whether a restored copy is in place although the task needs the original data. */
 function isStray({ task, term, marks: { restored } }: LocalFacts): boolean {
   if (restored === null) return false;
   switch (task?.kind) {
@@ -116,7 +118,7 @@ function isStray({ task, term, marks: { restored } }: LocalFacts): boolean {
     case 'primary':
       return task.accepted !== restored;
     case 'wait':
-      // The record that told of the restore is gone.
+      // The state record that described the restore no longer exists.
       return term === 0;
     default:
       return false;
@@ -148,7 +150,10 @@ function asRestored(facts: LocalFacts, { id, ...order }: RestoreWish): readonly 
   }
 }
 
-/** Without an assignment a standby serves reads; a former primary might be one too many. */
+/**
+ * Before the first assignment, a standby may start and serve reads. A former primary must wait,
+ * because starting it could cause split-brain.
+ */
 function firstContact({ volume, marks, postgres }: LocalFacts): readonly Action[] {
   const isWhole = !marks.isHalfRewound && marks.strayLsn === undefined;
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isWhole;

@@ -1,4 +1,4 @@
-/** What a server that runs needs from time to time, whatever its role: slots, settings, a restart. */
+/** Maintenance actions for a running primary or standby, such as slots, settings and restarts. */
 import { type SlotSeen } from '../../adapters/postgres/observe';
 import { slotChanges, slotsBehind } from '../../adapters/postgres/slots';
 import { type SyncSet, type Task } from '../../core/protocol';
@@ -6,7 +6,9 @@ import { renderSyncNames } from '../../core/replication/sync';
 import { type Action } from './action';
 import { type LocalFacts } from './facts';
 
-/** What takes no connection: it may be what lets pgswarm in again. */
+/**
+ * Actions for an unresponsive server. They need no connection, and may restore pgswarm's access.
+ */
 export const unasked = (
   facts: LocalFacts,
   task: { readonly restartFor: string | null },
@@ -37,7 +39,7 @@ export function advance({ slots: seen, positions, postgres }: LocalFacts): reado
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
-/** On a primary, of standbys that follow another one: nobody else moves those slots. */
+/** Advances the primary's slots for cascaded standbys, which no walsender advances. */
 export function advanceIdle(
   { slots: seen, positions, postgres }: LocalFacts,
   idle: readonly string[],
@@ -48,7 +50,7 @@ export function advanceIdle(
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
-/** `idle`: nobody comes back to them within moments. */
+/** `idle` lists the slots whose standbys are not expected to reconnect soon. */
 export function releaseRows(
   { slots: seen }: LocalFacts,
   idle: readonly string[] = [],
@@ -73,12 +75,16 @@ export function slots({ slots: seen }: LocalFacts, wanted: readonly string[]): r
   return create.length + drop.length === 0 ? [] : [{ kind: 'ensure-slots', slots: wanted }];
 }
 
-/** For a slot that is not there PostgreSQL would wait for ever; some versions refuse its name. */
+/**
+ * Omits missing slots: PostgreSQL would wait for them forever, and some versions reject their
+ * names.
+ */
 export function awaited(
   { awaited: known, slots: seen, logicalSlots }: LocalFacts,
   { subscribersAwait: wanted }: Pick<Extract<Task, { kind: 'primary' }>, 'subscribersAwait'>,
 ): readonly Action[] {
-  // The leader may not have heard of them yet; and what is copied is dropped by PostgreSQL first.
+  // Keep the setting while failover slots exist. The operator may not know about them yet, and
+  // PostgreSQL must drop synchronized copies first.
   const isEarly = wanted === undefined && logicalSlots.some(({ failover }) => failover);
   if (seen === null || isEarly) return [];
   const there = wanted?.filter((name) => seen.some((slot) => slot.name === name && !slot.lost));
