@@ -1,6 +1,6 @@
 /**
- * The settings of the assignment on their way into a server: tried, written, read, and given up for
- * those from before when PostgreSQL does not start with them.
+ * Validates, writes and reloads the assigned settings, and rolls them back if PostgreSQL fails to
+ * start with them.
  */
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
 import { readLimits } from '../../adapters/postgres/control-data';
@@ -23,7 +23,7 @@ import { operatorNetworks } from '../operator-networks';
 import { type Performer, type Using } from '../performer';
 import { dataDirectory } from '../volume/volume';
 
-/** Writes the settings of the assignment; those that `use` has worked with. */
+/** Writes the assigned settings, runs `use` to test them, and returns them on success. */
 export async function configure(
   performer: Using<'archive' | 'environment' | 'machine' | 'state'>,
   use: () => Promise<void>,
@@ -60,18 +60,18 @@ export async function reconfigure(
   state.set({ settingsApplied: settings });
 }
 
-/** One that lets nobody in can tell of no line that is wrong either. */
+/** Checking pg_hba.conf requires a server that accepts connections. */
 const mayBeAsked = (report: PostgresReport): boolean =>
   report.state !== 'unknown' && !(report.state === 'standby' && report.isWarm === true);
 
-/** Whether settings that were refused leave others to start with, now in their place. */
+/** Whether previous settings can replace the rejected ones. Restores pg_hba.conf if necessary. */
 async function hasFormerSettings(error: unknown, directory: string): Promise<boolean> {
   if (!(error instanceof OperatingError)) return false;
   if (error.code === 'HbaRefused') return await restoreHba(directory);
   return error.code === 'ParameterRefused' && (await hasSettings(directory));
 }
 
-/** Failures of a start that its settings may be the cause of. */
+/** Startup failures that the settings may have caused. */
 const SETTINGS_BLAMED: readonly string[] = [
   'StartFailed',
   'OutOfMemory',
@@ -81,15 +81,17 @@ const SETTINGS_BLAMED: readonly string[] = [
 
 interface Start {
   readonly starting: (how: { readonly hasOtherSettings: boolean }) => Promise<void>;
-  /** Ends the wait for it. */
+  /** Aborts waiting for the start. */
   readonly signal: AbortSignal;
 }
 
 /**
- * Starts with what is there from before: what was refused when it was tried is not even in its place
- * yet. Else with the settings of the last start; either with the limits that the primary has by now.
- * If that works, the others were to blame, and are not tried again before they are changed or a restart
- * is asked for; if not, they stay.
+ * Retries a failed start with the previous settings. Settings that failed validation were never
+ * installed; otherwise those of the last successful start are restored. In both cases, limits are
+ * raised to the primary's current values.
+ *
+ * If the rollback works, the new settings are not retried until they change or a restart is
+ * requested. If it fails too, the new settings are put back.
  */
 export async function startAsBefore(
   { environment, state, log }: Using<'environment' | 'log' | 'state'>,
@@ -111,13 +113,14 @@ export async function startAsBefore(
   log.warn('PostgreSQL does not start: trying the settings of its last start', {
     error: error.message,
   });
-  // Known before the server can be seen to run: nobody must take this for a restart that worked.
+  // Record the rollback before the server runs, so that it is not mistaken for a successful
+  // restart.
   const message = `${error.message}; it runs with the settings from before`;
   state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });
   try {
     await startRaised();
   } catch (failure) {
-    // Whoever breaks this off does not wait for it any more; it goes on starting.
+    // An abort only ends the wait. PostgreSQL keeps starting with the previous settings.
     if (signal.aborted) throw failure;
     state.set({ refused: null });
     await writeSettings(directory, text, async () => await Promise.resolve());
@@ -125,11 +128,11 @@ export async function startAsBefore(
   }
 }
 
-/** Of a standby's primary, as far as the standby has replayed; a primary has no bounds. */
+/** The primary's limits as of this standby's replay position. Empty on a primary. */
 export const limitsOfPrimary = async (directory: string, binDirectory: string): Promise<Limits> =>
   (await hasStandbySignal(directory)) ? await readLimits(directory, binDirectory) : {};
 
-/** From now on superusers are let in that come from where the operators are. */
+/** Allows superuser logins from the operators' networks. */
 export async function admitSuperusers(
   performer: Using<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
@@ -141,7 +144,7 @@ export async function admitSuperusers(
   });
 }
 
-/** `pg_hba.conf` for the present assignment. */
+/** Renders `pg_hba.conf` for the current assignment. */
 export async function renderAccess({
   environment,
   state,

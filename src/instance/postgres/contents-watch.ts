@@ -1,6 +1,6 @@
 /**
- * Looks into the databases when PostgreSQL has been started, perhaps by another image, when its role
- * has changed, and once in a while.
+ * Inspects the databases periodically, after a role change, and after each start, which may use a
+ * different image.
  */
 import { lookIntoDatabases } from '../../adapters/postgres/contents';
 import { type LocalAddress } from '../../adapters/postgres/local-connection';
@@ -9,12 +9,12 @@ import { type LocalState } from '../local-state';
 import { type Worker, type WorkerRun } from '../workers/worker';
 
 const POLL_MS = 1000;
-/** There is other work to be done right after a start or a promotion. */
+/** Delay after a start or promotion, when other work has priority. */
 const SETTLES_MS = 5000;
 const LOOK_EVERY_MS = 60_000;
-/** Somebody is about to put it right, and wants to see that it is. */
+/** Shorter interval while a collation problem exists, so that the user soon sees it resolved. */
 const REPAIR_LOOK_EVERY_MS = 10_000;
-/** A look at many databases, or on a busy machine, takes a tenth of the time at most. */
+/** Limits inspection to about a tenth of the time, even with many databases or a busy machine. */
 const SHARE = 10;
 
 export interface ContentsWatchOptions {

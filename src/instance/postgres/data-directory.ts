@@ -1,4 +1,4 @@
-/** The files in the data directory that are ours. */
+/** Reads and writes the files that pgswarm manages in the data directory. */
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifMissing } from '../../adapters/files/missing';
@@ -30,12 +30,14 @@ import {
 
 const STANDBY_SIGNAL = 'standby.signal';
 const KEPT_HBA_FILE = `${HBA_FILE}.kept`;
-/** With these PostgreSQL has started last. */
+/** The settings of the last successful start. */
 const KEPT_SETTINGS_FILE = `${SETTINGS_FILE}.kept`;
-/** What ALTER SYSTEM and pg_basebackup write; read last, it would win over the generated files. */
+/**
+ * Written by ALTER SYSTEM and pg_basebackup. It is read last, so it would override generated files.
+ */
 const AUTO_FILE = 'postgresql.auto.conf';
 
-/** The generated files, all but the upstream. */
+/** The generated files, except the upstream configuration. */
 export const OWN_FILES: readonly string[] = [
   ENTRY_FILE,
   SETTINGS_FILE,
@@ -49,7 +51,9 @@ export const OWN_FILES: readonly string[] = [
   AUTO_FILE,
 ];
 
-/** Writes what has changed, once `check` has let it pass; a running server is not told. */
+/**
+ * Writes the settings, validating them with `check` if they changed. Does not reload the server.
+ */
 export async function writeSettings(
   directory: string,
   text: string,
@@ -65,8 +69,8 @@ export async function writeSettings(
 }
 
 /**
- * Writes `pg_hba.conf`. Only the server can tell whether it is right, by reading it or by starting
- * with it: until `use` has shown that, the last one that was right is kept beside it.
+ * Writes `pg_hba.conf`. Only PostgreSQL can validate the file, so the last valid version is kept
+ * until `use`, which checks it or starts the server, has succeeded.
  */
 export async function writeHba(
   directory: string,
@@ -82,7 +86,7 @@ export async function writeHba(
   await rm(kept, { force: true });
 }
 
-/** Puts the last right `pg_hba.conf` in the place of one that was refused; false without one. */
+/** Restores the last valid `pg_hba.conf`. Returns false if none was kept. */
 export async function restoreHba(directory: string): Promise<boolean> {
   const kept = await readText(join(directory, KEPT_HBA_FILE));
   if (kept === null) return false;
@@ -91,20 +95,20 @@ export async function restoreHba(directory: string): Promise<boolean> {
   return true;
 }
 
-/** PostgreSQL has started with the present settings: it can start with them again. */
+/** Saves the current settings as the fallback. Call after a successful start. */
 export async function keepSettings(directory: string): Promise<void> {
   const text = await readText(join(directory, SETTINGS_FILE));
   if (text !== null) await writeDurably(join(directory, KEPT_SETTINGS_FILE), text);
 }
 
-/** What was kept is another server's. */
+/** Removes fallback settings that were copied from another server. */
 export async function forgetKeptSettings(directory: string): Promise<void> {
   await rm(join(directory, KEPT_SETTINGS_FILE), { force: true });
 }
 
 /**
- * Puts the settings of the last start in the place of the present ones; the present ones, or null
- * when there are no others.
+ * Restores the settings of the last successful start. Returns the replaced text, or null if there
+ * is no different version to restore.
  */
 export async function restoreSettings(directory: string): Promise<string | null> {
   const path = join(directory, SETTINGS_FILE);
@@ -115,7 +119,7 @@ export async function restoreSettings(directory: string): Promise<string | null>
   return present;
 }
 
-/** Brings the present settings up to the limits of this standby's primary. */
+/** Raises the limits in a standby's settings to those of its primary. */
 export async function raiseLimits(directory: string, primary: Limits): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
   const present = await readText(path);
@@ -151,7 +155,9 @@ export async function writeSync(directory: string, sync: SyncSet | null): Promis
   await writeDurably(join(directory, SYNC_FILE), renderSync(sync));
 }
 
-/** null: there are none. */
+/**
+ * Configures the slots that logical subscribers wait for. Null means that there are no subscribers.
+ */
 export async function writeSubscribers(
   directory: string,
   slots: readonly string[] | null,
@@ -161,13 +167,16 @@ export async function writeSubscribers(
   else await writeDurably(path, renderSubscribers(slots));
 }
 
-/** With what the next start goes on. */
+/** Reads the slots that logical subscribers will wait for after the next start. */
 export async function readSubscribers(directory: string): Promise<readonly string[] | null> {
   const text = await readText(join(directory, SUBSCRIBERS_FILE));
   return text === null ? null : parseSubscribers(text);
 }
 
-/** Before a start, and before and after a promotion. The entry may be that of an earlier version. */
+/**
+ * Call before a start, and before and after a promotion. Also rewrites the entry file, which may be
+ * from an older pgswarm version.
+ */
 export async function writeRecovery(directory: string, role: Role): Promise<void> {
   await writeDurably(join(directory, RECOVERY_FILE), renderRecovery(role));
   await writeDurably(join(directory, ENTRY_FILE), renderEntry());
@@ -182,7 +191,7 @@ export async function hasStandbySignal(directory: string): Promise<boolean> {
   return await exists(join(directory, STANDBY_SIGNAL));
 }
 
-/** Made by pg_rewind or as a backup, and never started: it has replayed nothing yet. */
+/** Whether the directory comes from pg_rewind or a backup and has not yet replayed any WAL. */
 export async function isFreshCopy(directory: string): Promise<boolean> {
   return await exists(join(directory, 'backup_label'));
 }
@@ -192,9 +201,9 @@ export async function hasData(directory: string): Promise<boolean> {
 }
 
 /**
- * The process id in a left-over `postmaster.pid` was one of another container: it may be that of
- * any process here, and PostgreSQL would then refuse to start. That the file is left over is sure:
- * the volume is locked by us, and no process works in the directory.
+ * Removes a stale `postmaster.pid`. Its PID comes from another container and may match an unrelated
+ * process here, in which case PostgreSQL would refuse to start. This is safe because the instance
+ * manager holds the volume lock and no process is using the directory.
  */
 export async function removeLeftOverLock(directory: string): Promise<void> {
   await rm(join(directory, 'postmaster.pid'), { force: true });

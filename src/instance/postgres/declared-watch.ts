@@ -1,6 +1,6 @@
 /**
- * The roles and databases of the spec, on a primary: made when the spec names new ones, and looked at again,
- * since somebody may change them. Beside everything else: an extension may take long.
+ * Reconciles the spec's roles and databases on the primary, after spec changes and periodically to
+ * catch manual changes. It runs as a worker, because creating an extension can be slow.
  */
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
@@ -30,7 +30,9 @@ export interface DeclaredWatchOptions {
   readonly log: Log;
 }
 
-/** An editor, and `echo`, end it with a line end; clients send it normalised (RFC 4013). */
+/**
+ * Strips the trailing newline that editors and `echo` add, and normalizes as clients do (RFC 4013).
+ */
 export const passwordIn = (secret: string): string =>
   secret.replace(/\r?\n$/, '').normalize('NFKC');
 
@@ -73,8 +75,8 @@ export class DeclaredWatch implements Worker {
     const isLeftAlone = ({ name, passwordSecret }: RoleSpec): boolean =>
       Object.hasOwn(logins, name) || (passwordSecret !== undefined && !own.has(name));
     const { done, ...declared } = await ensureDeclared(machine, {
-      // What `pgswarm password` has changed is not given back its first password, and a secret comes with
-      // the next container.
+      // Skip passwords that `pgswarm password` has changed, and those whose secret will be mounted
+      // only in the next container.
       roles: roles.map((role) => (isLeftAlone(role) ? { ...role, password: 'none' } : role)),
       databases,
       passwordOf,
@@ -89,7 +91,7 @@ export class DeclaredWatch implements Worker {
     state.set({ declared: { of: settings, problem, passwordsChanged } });
   }
 
-  /** By role; without those whose secret is not here yet. */
+  /** Passwords by role name, omitting roles whose secret is not yet mounted. */
   async #ownPasswords(roles: readonly RoleSpec[]): Promise<ReadonlyMap<string, string>> {
     const { secretsDirectory } = this.#options;
     const found = await Promise.all(

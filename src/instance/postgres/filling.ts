@@ -1,4 +1,4 @@
-/** Makes a data directory: a new one, or a copy of the upstream's. */
+/** Creates a data directory, either from scratch or by cloning the upstream. */
 import { readControlData } from '../../adapters/postgres/control-data';
 import { explainFailure } from '../../adapters/postgres/failures';
 import { cloneDirectory, type FillOptions } from '../../adapters/postgres/new-data-directory';
@@ -36,14 +36,14 @@ export async function copy(
   state.set({ upstream: from });
 }
 
-/** Data of another version than the one that was asked for would have to be thrown away later. */
+/** Fails early, because data created with the wrong major version would have to be discarded. */
 function requireVersion(wanted: number | undefined, present: number): void {
   if (wanted === undefined || wanted === present) return;
   const text = `the cluster is to have PostgreSQL ${wanted} (spec.postgres.version), and this image has ${present}: build one with it (pgswarm image build --postgres ${wanted}), and name it in spec.image`;
   throw new OperatingError('refused', 'VersionMismatch', text);
 }
 
-/** Fills a new directory; only the last step makes it anything but one to be thrown away. */
+/** Populates a staging directory, which remains disposable until `commit`. */
 export async function fill(
   performer: Using<'environment' | 'machine' | 'postgres' | 'state'>,
   signal: AbortSignal,

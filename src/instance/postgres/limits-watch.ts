@@ -1,6 +1,7 @@
 /**
- * A standby keeps higher limits than the spec until it has replayed that its primary has lower ones:
- * from then on it can take them over, and says that it needs a restart for them.
+ * A standby cannot lower a limit parameter until it has replayed the primary's change. This worker
+ * detects that point and has the settings reapplied, after which the standby reports a pending
+ * restart.
  */
 import { type Machine, heldBackBy } from '../../core/postgres/settings';
 import { limitsOfPrimary } from './configuration';

@@ -1,6 +1,6 @@
 /**
- * The PostgreSQL on this server: started, stopped, promoted and observed. What it is doing is known
- * from its process and from what it answers, never from what it was told to do.
+ * Starts, stops, promotes and observes the local PostgreSQL server. Its state is derived from the
+ * process and from queries, never from the commands that it was given.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -44,20 +44,23 @@ export interface LocalPostgresOptions {
   readonly binDirectory: string;
   readonly address: LocalAddress;
   readonly startTimeoutMs: number;
-  /** Up to where a standby has surely replayed what the archive gave it; null when not known. */
+  /** The LSN up to which a standby has certainly replayed archived WAL, or null if unknown. */
   readonly shippedLsn: () => Lsn | null;
-  /** Of its WAL; null when not known. */
+  /** The WAL segment size, or null if unknown. */
   readonly segmentBytes?: () => number | null;
-  /** The database that has to be there, and its owner; null: not known yet. */
+  /** The database and owner whose existence to check, or null to skip the check. */
   readonly provision?: () => Provision | null;
-  /** Absent: nobody wants to know. */
+  /** If absent, no metrics are recorded. */
   readonly meter?: PostgresMeter;
   readonly log: Log;
-  /** It has ended, or all of its sessions, by itself; `message` says it of it. Absent: nobody wants to know. */
+  /**
+   * Called when the server or all its sessions terminate unexpectedly. `message` completes a
+   * sentence whose subject is PostgreSQL.
+   */
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
-  /** Has a primary's clients wait before it is stopped, and does that. Absent: they do not. */
+  /** Pauses a primary's clients and then runs `stop`. If absent, clients are not paused. */
   readonly whileHeld?: (stop: () => Promise<void>) => Promise<void>;
-  /** Called whenever something of what can be read here may have become different. */
+  /** Called whenever any observable property may have changed. */
   readonly onChange: () => void;
 }
 
@@ -69,13 +72,13 @@ const READING = {
   otherwise: 'ControlDataUnreadable',
 };
 const SHUT_DOWN_POLL_MS = 5;
-/** Longer than any change of role, in which a lookup of the name must not begin. */
+/** Longer than any role change, so that the fallback to DNS lookups never starts during one. */
 const OUT_OF_REACH_MS = 15_000;
 
 export class LocalPostgres {
   readonly #options: LocalPostgresOptions;
   readonly #observer: Observer;
-  /** Of a standby that accepts no connections. */
+  /** Observes a standby that accepts no connections. */
   readonly #warm: WarmObserver;
   readonly #messages = new ServerMessages();
   readonly #streamFailures = new StreamFailures();
@@ -86,9 +89,11 @@ export class LocalPostgres {
   #postmaster: Postmaster | null = null;
   /** Resolves when the postmaster is gone and its control data has been read. */
   #ended: Promise<void> = Promise.resolve();
-  /** null when the control data cannot be read: what is not known is not guessed. */
+  /** Null if the control data is unreadable, so that the state is reported as unknown. */
   #stopped: StoppedReport | null = { state: 'stopped', control: null, standbySignal: false };
-  /** Of a primary that is being stopped, once it writes no more. */
+  /**
+   * The final report of a stopping primary, available once it has written its shutdown checkpoint.
+   */
   #lastWritten: StoppedReport | null = null;
   #isUnreadable = false;
   #isStopWanted = false;
@@ -96,7 +101,7 @@ export class LocalPostgres {
   #isSecluded = false;
   #recoveryBytes: number | null = null;
   #hasRun = false;
-  /** In a row. */
+  /** Number of consecutive crashes. */
   #crashes = 0;
   #readyAtMs = Infinity;
 
@@ -125,8 +130,9 @@ export class LocalPostgres {
   }
 
   /**
-   * What others are told. A primary is stopped for them as soon as its last checkpoint is written: it has no
-   * client by then, and what is left of it only sends its WAL to the standbys, and turns clients away.
+   * The state reported externally. A primary counts as stopped once its shutdown checkpoint is
+   * written: it has no sessions by then, rejects connections, and only sends remaining WAL to the
+   * standbys.
    */
   get announced(): PostgresReport {
     return this.#phase === 'stopping' ? (this.#lastWritten ?? this.report) : this.report;
@@ -136,18 +142,24 @@ export class LocalPostgres {
     return this.#phase === 'running' ? this.#observer.rare : null;
   }
 
-  /** Whether what a reload has changed, and what it could not, is known; a warm standby says neither. */
+  /**
+   * Whether the effect of the last reload has been observed. Always true for a warm standby, which
+   * cannot be queried.
+   */
   get hasSeenReload(): boolean {
     return this.#warm.report !== null || this.#observer.hasSeenReload;
   }
 
-  /** It has failed to stream for so long that its upstream may be elsewhere by now. */
+  /** Whether streaming has failed for so long that the upstream's address may have changed. */
   get isOutOfReach(): boolean {
     const { isStreaming } = this.#observer;
     return this.#streamFailures.lasting(performance.now(), isStreaming, OUT_OF_REACH_MS) !== null;
   }
 
-  /** Why it runs and has not let pgswarm in for a while, in PostgreSQL's words; null when it does. */
+  /**
+   * PostgreSQL's error if pgswarm has been unable to query the running server for some time, else
+   * null.
+   */
   get silence(): Problem | null {
     const words = this.#phase === 'running' ? this.#observer.silence : null;
     return words === null ? null : explainSilence(words);
@@ -165,29 +177,29 @@ export class LocalPostgres {
   }
 
   /**
-   * It runs as primary, or may become one at any moment: from just before it is started or promoted
-   * until every process of it is gone.
+   * Whether the server is primary or may become primary at any moment. True from just before a
+   * start as primary or a promotion until all its processes have exited.
    */
   get mayWrite(): boolean {
     return this.#mayWrite;
   }
 
-  /** Its directory is no copy that was never started. */
+  /** False if the data directory is a fresh copy that has never been started. */
   get hasRun(): boolean {
     return this.#hasRun;
   }
 
-  /** It runs, or did last, where nobody reaches it. */
+  /** Whether the server was last started isolated from clients. */
   get isSecluded(): boolean {
     return this.#isSecluded;
   }
 
-  /** Observations are this far apart. */
+  /** Sets the observation interval. */
   set pollEveryMs(value: number) {
     this.#observer.everyMs = value;
   }
 
-  /** Reads the control data of a server that does not run. */
+  /** Reads the control data of a stopped server. */
   async inspect(): Promise<void> {
     const { directory, binDirectory } = this.#options;
     this.#stopped = null;
@@ -208,9 +220,9 @@ export class LocalPostgres {
   }
 
   /**
-   * Returns when connections are accepted; an abort ends the waiting, not the server. Secluded, it is
-   * out of reach of everybody whose writes would count, and needs no lease. With other settings than it
-   * crashed with it is started at once.
+   * Starts PostgreSQL and waits until it is ready. An abort ends the wait but leaves the server
+   * running. With `isSecluded`, applications cannot reach the server, so it needs no lease.
+   * `hasOtherSettings` skips the crash backoff.
    */
   async start(
     abort: AbortSignal,
@@ -227,7 +239,8 @@ export class LocalPostgres {
     await removeLeftOverSocketLock(address);
     const isStandby = await hasStandbySignal(directory);
     this.#recoveryBytes = isStandby ? null : await this.#bytesToRecover();
-    // From here on nothing waits: a stop or a fence that was told meanwhile is not overtaken.
+    // No await between these checks and the spawn, so that a concurrent stop or fence cannot be
+    // missed.
     abort.throwIfAborted();
     this.#fences.throwIfAnySince(fences);
     this.#isSecluded = isSecluded;
@@ -256,17 +269,17 @@ export class LocalPostgres {
     });
   }
 
-  /** It does not run, and reading its control data has failed. */
+  /** Whether the server is stopped and its control data could not be read. */
   get isUnreadable(): boolean {
     return this.#phase === 'stopped' && this.#isUnreadable;
   }
 
-  /** It has ended because CREATE TABLESPACE came, and the directory was not there. */
+  /** Whether the server exited because it replayed CREATE TABLESPACE for a missing directory. */
   get lacksDirectory(): boolean {
     return this.#messages.missingDirectories.length > 0;
   }
 
-  /** What ended it the last time would end it again. */
+  /** Creates missing tablespace directories, without which the server would exit again. */
   async #provideTablespaces(): Promise<void> {
     const { missingDirectories: wanted } = this.#messages;
     const [missing] = await provideLocations(this.#options.directory, wanted);
@@ -278,12 +291,14 @@ export class LocalPostgres {
     });
   }
 
-  /** What it has said since its last start that tells why it ended. */
+  /** The log messages since the last start that explain why the server exited. */
   get lastWords(): string {
     return this.#messages.ofStart;
   }
 
-  /** Fast, then immediate, then by killing every process; returns when nothing of it is left. */
+  /**
+   * Escalates from fast to immediate shutdown to SIGKILL. Returns when all processes have exited.
+   */
   async stop(limits: StopLimits): Promise<void> {
     const { whileHeld } = this.#options;
     const stop = async (): Promise<void> => await this.#stop(limits);
@@ -317,9 +332,9 @@ export class LocalPostgres {
   }
 
   /**
-   * Returns when nothing of PostgreSQL is left: a fast stop at once, which may take until `quitAtMs`,
-   * then an immediate one, at `killAtMs` the end of every process. A start or a promotion under way
-   * ends with an error, and none begins meanwhile. To be called once or more often.
+   * Starts a fast shutdown, escalates to an immediate one at `quitAtMs` and to SIGKILL at
+   * `killAtMs`, and returns when all processes have exited. A start or promotion in progress fails,
+   * and none can begin during the fence. Safe to call repeatedly.
    */
   async fence(times: FenceTimes): Promise<void> {
     this.#options.meter?.fenced();
@@ -345,33 +360,36 @@ export class LocalPostgres {
     await this.#observer.observe();
   }
 
-  /** Makes the server read its configuration files again. `isReported`: somebody waits for what it says then. */
+  /**
+   * Reloads the configuration. With `isReported`, the effect is observed promptly for the next
+   * report.
+   */
   async reload({ isReported = true } = {}): Promise<void> {
     await this.#postmaster?.reload();
     if (isReported) this.#observer.expectReload();
   }
 
-  /** Returns when no WAL is received any more. */
+  /** Terminates the walreceiver and waits for it to exit. */
   async endStream(abort: AbortSignal): Promise<void> {
     await endWalreceiver(this.#options.directory, abort);
   }
 
-  /** What kept it from streaming until now was said of another upstream. */
+  /** Discards streaming failures that refer to a previous upstream. */
   forgetStreamFailures(): void {
     this.#streamFailures.clear();
   }
 
-  /** After a reload: returns when new statements see the setting's value. */
+  /** Waits until a reloaded setting is visible to new statements. */
   async untilSetting(name: string, value: string): Promise<void> {
     await untilSetting(this.connection, name, value);
   }
 
-  /** Observes everything at once. */
+  /** Refreshes all observations, including the infrequent ones. */
   async observe(): Promise<void> {
     await (this.#warm.report === null ? this.#observer.observeAll() : this.#warm.look());
   }
 
-  /** Observes how far it is, and what else changes all the time. */
+  /** Refreshes the LSNs and other frequently changing state. */
   async look(): Promise<void> {
     await (this.#warm.report === null ? this.#observer.observe() : this.#warm.look());
   }
@@ -383,7 +401,7 @@ export class LocalPostgres {
     await isGone;
   }
 
-  /** Whoever is told of it may answer with a fence. */
+  /** Checks for a fence again, because the `onChange` listener may start one synchronously. */
   #enableWrites(fences: number): void {
     this.#setMayWrite(true);
     try {
@@ -400,14 +418,16 @@ export class LocalPostgres {
     this.#options.onChange();
   }
 
-  /** Somebody may have promoted it by hand. */
+  /** Detects a manual promotion, which must be subject to the lease too. */
   #observed(): void {
     const isPrimary = this.#observer.running?.state === 'primary' && !this.#isSecluded;
     if (isPrimary && this.#postmaster?.hasExited === false) this.#mayWrite = true;
     this.#options.onChange();
   }
 
-  /** What a crash recovery will replay; null when it was stopped in order, or nothing is known. */
+  /**
+   * The amount of WAL that crash recovery will replay. Null after a clean shutdown or if unknown.
+   */
   async #bytesToRecover(): Promise<number | null> {
     const control = this.#stopped?.control ?? null;
     if (control === null || control.clusterState.startsWith('shut down')) return null;
@@ -438,7 +458,8 @@ export class LocalPostgres {
     this.#endObserving();
     this.#phase = 'stopping';
     this.#setMayWrite(false);
-    // A directory is made at once, however many are wanted one after the other.
+    // A missing tablespace directory is not counted as a crash, so several in a row cause no
+    // backoff.
     if (this.#isStopWanted) {
       if (exit.code === 0 && this.#readyAtMs !== Infinity) this.#crashes = 0;
     } else if (!this.lacksDirectory) this.#noteCrash(exit);
@@ -452,7 +473,10 @@ export class LocalPostgres {
     this.#enter('stopped');
   }
 
-  /** `sinceLsn`: where its WAL was before; the last checkpoint of its stop before this one is older. */
+  /**
+   * Polls for the shutdown checkpoint. `sinceLsn`, the position before the stop, distinguishes it
+   * from the checkpoint of an earlier shutdown.
+   */
   async #watchLastWrite(postmaster: Postmaster, sinceLsn: Lsn): Promise<void> {
     const { directory, segmentBytes } = this.#options;
     const bytes = segmentBytes?.() ?? null;
@@ -470,7 +494,7 @@ export class LocalPostgres {
       this.#lastWritten = { state: 'stopped', control, standbySignal: false };
       this.#options.onChange();
     } catch (error) {
-      // It is read again when PostgreSQL has ended.
+      // The control data is read again after PostgreSQL exits.
       this.#options.log.debug('The last checkpoint is not known yet', { error: messageOf(error) });
     }
   }
@@ -484,7 +508,7 @@ export class LocalPostgres {
     this.#crashes = crashesInARow(this.#crashes, performance.now() - this.#readyAtMs);
     this.#options.meter?.crashed();
     this.#options.log.error('PostgreSQL has ended by itself', { ...exit });
-    // One that did not start is a problem that lasts, and no interruption.
+    // A failed start is reported as a persistent problem, not as an interruption.
     if (this.#readyAtMs === Infinity) return;
     const how = exit.signal === null ? `exit code ${exit.code ?? 0}` : `signal ${exit.signal}`;
     const words = this.#messages.takeCrash() ?? how;
@@ -514,8 +538,8 @@ async function aborted(signal: AbortSignal): Promise<void> {
 }
 
 /**
- * As with the lock on the data directory: nothing else listens in a directory of our own, and the
- * process id in the file may be another process's by now.
+ * Like `postmaster.pid`, a stale socket lock may name a reused PID. Removing it is safe, because no
+ * other server listens in this private directory.
  */
 async function removeLeftOverSocketLock({ socketDirectory, port }: LocalAddress): Promise<void> {
   await rm(join(socketDirectory, `.s.PGSQL.${port}.lock`), { force: true });

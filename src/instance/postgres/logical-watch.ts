@@ -1,6 +1,7 @@
 /**
- * The publications and subscriptions of the spec, on a primary: made when the spec names new ones, and looked at
- * again, since somebody may change them and publishers come and go. After the databases that they are in.
+ * Reconciles the spec's publications and subscriptions on the primary, once their databases exist.
+ * Runs after spec changes and periodically, because users can alter them and publishers can become
+ * unavailable.
  */
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
@@ -23,7 +24,7 @@ import { NAMES_MAX } from '../../core/postgres/contents';
 
 const NEW_EVERY_MS = 500;
 const LOOK_EVERY_MS = 10_000;
-/** What was changed just now is worth another look. */
+/** Delay before rechecking after a pass that made changes. */
 const LOOK_AGAIN_MS = 1_000;
 /** A change of primary, on either side, interrupts a subscription for less than this. */
 const LASTING_MS = 15_000;
@@ -48,7 +49,7 @@ export class LogicalWatch implements Worker {
   readonly stallAfterMs = 10 * 60_000;
   readonly #options: LogicalWatchOptions;
   #dueAtMs = 0;
-  /** Since when each subscription has stood still. */
+  /** When each failing subscription was first seen failing. */
   #standing: ReadonlyMap<string, number> = new Map();
 
   constructor(options: LogicalWatchOptions) {
@@ -87,16 +88,19 @@ export class LogicalWatch implements Worker {
     this.#dueAtMs = performance.now() + pauseMs;
   }
 
-  /** Most clusters have neither: nothing is looked at then until the spec changes. */
+  /**
+   * Most clusters have no publications or subscriptions, and need no polling until the spec
+   * changes.
+   */
   #isNothingLeft({ publications, subscriptions }: LogicalSettings): boolean {
     const { logical } = this.#options.state.values;
     return publications.length + subscriptions.length === 0 && logical?.problem === null;
   }
 
-  /** A standby may be promoted at any time: it has the passwords. */
+  /** Writes the subscription passwords on a standby, because it may be promoted at any time. */
   async #prepare(wanted: LogicalSettings, systemIdentifier: string): Promise<void> {
     const { cluster, machine, state } = this.#options;
-    // What it has seen as primary is old by the time it is one again.
+    // Results from an earlier term as primary would be stale after the next promotion.
     if (state.values.logical !== null) state.set({ logical: null });
     const passwords = await this.#passwords(wanted);
     const passwordOf = (secret: string): string | null => passwords.get(secret) ?? null;
@@ -106,7 +110,7 @@ export class LogicalWatch implements Worker {
     );
   }
 
-  /** Whether anything was changed. */
+  /** Returns whether anything was changed. */
   async #make(wanted: LogicalSettings, systemIdentifier: string): Promise<boolean> {
     const { machine, state, postgres, log } = this.#options;
     // pg_restore creates publications last, and fails if they already exist.
@@ -138,7 +142,7 @@ export class LogicalWatch implements Worker {
     return done.length > 0;
   }
 
-  /** Without what may be over in a moment. */
+  /** Hides transient problems until they have lasted for `LASTING_MS`. */
   #lasting(found: readonly SubscriptionFound[]): LogicalReport['subscriptions'] {
     const nowMs = performance.now();
     const keyOf = ({ database, name }: SubscriptionFound): string =>
@@ -154,7 +158,7 @@ export class LogicalWatch implements Worker {
     });
   }
 
-  /** By secret; without those that are not here yet. */
+  /** Passwords by secret name, omitting secrets that are not yet mounted. */
   async #passwords({ subscriptions }: LogicalSettings): Promise<ReadonlyMap<string, string>> {
     const { secretsDirectory } = this.#options;
     const secrets = new Set(subscriptions.map(({ from }) => from.passwordSecret));

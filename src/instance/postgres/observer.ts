@@ -1,4 +1,4 @@
-/** The running server, asked again and again over one connection. */
+/** Polls the running server over a single connection. */
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import {
   observeRarely,
@@ -14,27 +14,29 @@ import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
 import { connectOnce, logSnapshot, SlotCopies } from './slot-copies';
 
 const OBSERVE_EVERY_MS = 1000;
-/** What changes by our own doing is asked for at once. */
+/** Interval for slowly changing facts. Changes made by pgswarm trigger an immediate refresh. */
 const RARE_EVERY_MS = 3000;
-/** A standby that has just started is about to stream: that is worth knowing at once. */
+/** Poll quickly for this long after a standby starts, to report promptly that it is streaming. */
 const SETTLING_MS = 5000;
 const SETTLING_POLL_MS = 10;
-/** Of the time since then: what takes long need not be known to the millisecond. */
+/** The poll interval grows with the elapsed time, because a long wait needs less precision. */
 const SETTLING_POLL_SHARE = 0.05;
-/** Whoever waits for the end of the stream hears of it: PostgreSQL says when it ends. */
+/**
+ * Minimum interval while streaming. The end of the stream is detected sooner from PostgreSQL's log.
+ */
 const STREAMING_POLL_MS = 50;
-/** An answer that is missing once or twice is not worth telling. */
+/** Grace period, so that one or two failed polls are not reported as a problem. */
 const SILENT_MS = 3000;
-/** A walreceiver that has said why it ends is gone within this time. */
+/** A walreceiver exits within this time after logging the reason. */
 const STREAM_ENDS_MS = 500;
-/** A reload reaches all processes within a moment. */
+/** Time allowed for a reload to reach all processes. */
 const RELOAD_SETTLES_MS = 100;
 
 export interface ObserverOptions {
   readonly address: LocalAddress;
   /** The data directory. */
   readonly directory: string;
-  /** What has to be there; null: not known yet. Absent: nobody wants to know. */
+  /** The database and owner whose existence to check. If null or absent, the check is skipped. */
   readonly provision?: () => Provision | null;
   readonly log: Log;
   readonly onChange: () => void;
@@ -51,22 +53,24 @@ export class Observer {
   #rare: RareFacts | null = null;
   #rareDueAtMs = 0;
   #rareBeganAtMs = 0;
-  /** When the last reload has reached all processes. */
+  /** When the last reload is assumed to have reached all processes. */
   #reloadedAtMs = 0;
-  /** The latest that was seen since the server was started: it never goes back. */
+  /** The highest timeline observed since the server started. */
   #timeline = 0;
-  /** How far this standby is known to be, once it has read all of its own WAL. */
+  /** The standby's highest known LSN. Null until it has read all its local WAL. */
   #receivedLsn: Lsn | null = null;
-  /** How far the upstream's WAL went, by all that was heard since then. */
+  /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
   #beganAtMs = 0;
   #told = '';
   #toldAtMs = -Infinity;
-  /** Why it does not answer, and since when. */
+  /** The latest query error, and when the failures began. */
   #silence: { readonly words: string; readonly sinceMs: number } | null = null;
   #streamEndsAtMs = -Infinity;
   #everyMs = OBSERVE_EVERY_MS;
-  /** The promotion asks it every few milliseconds: both would take processor time from what is waited for. */
+  /**
+   * Slows polling during a promotion, which already polls every few milliseconds and needs the CPU.
+   */
   isPromoting = false;
   #run = new AbortController();
   #wake: () => void = () => undefined;
@@ -83,7 +87,7 @@ export class Observer {
     this.#provision = options.provision ?? (() => null);
   }
 
-  /** null: it does not answer. The last answer is not repeated as if it were still true. */
+  /** Null if the last poll failed. A stale observation is never returned. */
   get running(): RunningReport | null {
     return this.#running;
   }
@@ -92,7 +96,7 @@ export class Observer {
     return this.#rare;
   }
 
-  /** Why it has not answered for a while; null when it does. */
+  /** The latest error if polls have been failing for `SILENT_MS`, otherwise null. */
   get silence(): string | null {
     const { words, sinceMs } = this.#silence ?? { words: null, sinceMs: Infinity };
     return performance.now() - sinceMs < SILENT_MS ? null : words;
@@ -108,7 +112,7 @@ export class Observer {
     this.#wake();
   }
 
-  /** Observes once, and then again and again until `end` is called. */
+  /** Observes once, then polls in the background until `end` is called. */
   async begin(): Promise<void> {
     this.#run = new AbortController();
     this.#beganAtMs = performance.now();
@@ -135,7 +139,8 @@ export class Observer {
       const rare = performance.now() >= this.#rareDueAtMs ? await this.#observeRarely() : null;
       const running = await observeServer(this.connection, this.#rare?.pendingRestart ?? []);
       if (rare !== null) this.#slotCopies.hurry(running, rare);
-      // PostgreSQL forgets with the walreceiver, so when the upstream dies, what that knew.
+      // PostgreSQL loses the received timeline when the walreceiver exits, e.g. if the upstream
+      // dies.
       this.#timeline = Math.max(this.#timeline, running.timeline);
       const { freeBytes, connections } = this.#rare ?? {};
       const seen = {
@@ -168,7 +173,7 @@ export class Observer {
 
   async #observeRarely(): Promise<RareFacts> {
     const beganAtMs = performance.now();
-    // First, for a reload in the midst of it has it asked again.
+    // Set before the query, so that a concurrent reload can schedule an earlier refresh.
     this.#rareDueAtMs = beganAtMs + RARE_EVERY_MS;
     const rare = await observeRarely(this.connection, this.#directory, this.#provision());
     this.#rare = rare;
@@ -176,7 +181,9 @@ export class Observer {
     return rare;
   }
 
-  /** While it is asked every few milliseconds, the same is not worth a look at everything that follows from it. */
+  /**
+   * Rate-limits notifications for unchanged results, which would be expensive during fast polling.
+   */
   #isNews(): boolean {
     const told = JSON.stringify([this.#running, this.#rare, this.hasSeenReload]);
     const nowMs = performance.now();
@@ -189,7 +196,8 @@ export class Observer {
   #heardBy(running: RunningReport): Pick<StandbyReport, 'receivedLsn' | 'upstreamLsn'> | null {
     if (running.state !== 'standby') return null;
     const { receivedLsn, replayedLsn, upstreamLsn } = running;
-    // Without a stream PostgreSQL shows only now and then that it has read everything.
+    // Keep the value, because without a stream PostgreSQL only intermittently shows that it has
+    // read all WAL.
     if (receivedLsn !== null || this.#receivedLsn !== null) {
       this.#receivedLsn = furthestLsn([this.#receivedLsn, receivedLsn, replayedLsn]);
     }
@@ -202,26 +210,26 @@ export class Observer {
     return state !== 'primary' || isProvided === undefined ? null : { isProvided };
   }
 
-  /** Asks at once what is otherwise asked rarely. */
+  /** Refreshes all observations, including the infrequent ones. */
   async observeAll(): Promise<void> {
     this.#rareDueAtMs = 0;
     await this.observe();
   }
 
-  /** What is asked rarely is asked as soon as a reload has had its effect. */
+  /** Schedules a full observation for when a reload has taken effect. */
   expectReload(): void {
     this.#reloadedAtMs = performance.now() + RELOAD_SETTLES_MS;
     this.#rareDueAtMs = this.#reloadedAtMs;
     this.#wake();
   }
 
-  /** Others want to know at once that nothing comes any more: an upstream may be dead. */
+  /** Polls quickly to report the end of the stream, which may mean that the upstream has failed. */
   expectStreamEnd(): void {
     this.#streamEndsAtMs = performance.now();
     this.#wake();
   }
 
-  /** What is known is from after the last reload. */
+  /** Whether the infrequent observations are newer than the last reload. */
   get hasSeenReload(): boolean {
     return this.#rareBeganAtMs >= this.#reloadedAtMs;
   }

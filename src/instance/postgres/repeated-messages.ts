@@ -1,6 +1,6 @@
 /**
- * Keeps a standby without an upstream from filling the log: it tries again ten times a second, and
- * says each time what it said before.
+ * Suppresses duplicate log messages. A standby that cannot reach its upstream retries ten times a
+ * second and logs the same error each time.
  */
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { isStreamFailure } from './stream-failures';
@@ -8,15 +8,15 @@ import { isStreamFailure } from './stream-failures';
 const SILENCE_MS = 10_000;
 const KNOWN_MAX = 100;
 /**
- * Said by every process at every reload of what `postgresql.conf` includes only where it is; and the prompt
- * of a backend that was ended while it waited for a synchronous standby, and has no client any more.
+ * Noise: the notice about a missing optional include, which every process logs on each reload, and
+ * the prompt printed by a backend that was terminated while waiting for a synchronous standby.
  */
 const NEEDLESS = /^skipping missing configuration file ".*pgswarm-|^(backend> *)+$/;
 
 export class RepeatedMessages {
   readonly #saidAtMs = new Map<string, number>();
 
-  /** Whether the same was said by the same kind of process only a moment ago, or says nothing at all. */
+  /** Whether an entry is noise or was recently logged by the same type of process. */
   has(entry: LogEntry, nowMs: number): boolean {
     const { level, message, fields } = entry;
     if (NEEDLESS.test(message)) return true;

@@ -1,15 +1,15 @@
-/** A crash is answered at once; a crash loop is not: each further one in a row waits longer. */
+/** Restarts immediately after one crash, and with exponential backoff in a crash loop. */
 import { backoffMs } from '../../core/backoff';
 
-/** A server that ran for so long does not crash because it was started. */
+/** A crash after this much uptime is not part of a crash loop. */
 const STEADY_MS = 10_000;
 const DELAY_MS = 1000;
 const DELAY_MAX_MS = 30_000;
 
-/** How long to wait before the next start, after so many crashes in a row. */
+/** The delay before the next start, given the number of consecutive crashes. */
 export const restartDelayMs = (crashes: number): number =>
   backoffMs(crashes - 1, DELAY_MS, DELAY_MAX_MS);
 
-/** How many crashes in a row there are with one more, after the server had run for so long. */
+/** The new number of consecutive crashes after a crash at an uptime of `ranMs`. */
 export const crashesInARow = (before: number, ranMs: number): number =>
   ranMs >= STEADY_MS ? 1 : before + 1;

@@ -1,4 +1,6 @@
-/** The roles of a primary: made when it starts, and looked at again, since somebody may change them. */
+/**
+ * Creates database roles when a primary starts, and rechecks them periodically for manual changes.
+ */
 import { deriveEndpointKey, endpointLogin } from '../../adapters/keys';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { ensureRoles } from '../../adapters/postgres/roles';
@@ -17,7 +19,9 @@ interface Provided {
   readonly state: LocalState;
 }
 
-/** On a connection of its own: rights are given in the database that a new session gets into. */
+/**
+ * Uses a new connection, because privileges must be granted in the database that new sessions use.
+ */
 export async function provideRoles({ machine, secrets, state }: Provided): Promise<void> {
   const settings = settingsOf(state);
   const { owner, database } = settings;
@@ -28,7 +32,7 @@ export async function provideRoles({ machine, secrets, state }: Provided): Promi
         ? []
         : secrets.controls.map((key) => endpointLogin(deriveEndpointKey(key)));
     const { replication } = secrets;
-    // Changed by `pgswarm password`, it is that of a login.
+    // After `pgswarm password`, the owner's password is managed through `logins`.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
     const seen = await ensureRoles(connection, { owner, database, passwords, endpoints });

@@ -1,19 +1,21 @@
-/** What PostgreSQL has said since it was started, as far as it can explain a failed start. */
+/** Collects the log messages since the last start that can explain a startup failure or a crash. */
 import { type LogEntry } from '../../adapters/postgres/log-line';
 
 const LINES_MAX = 8;
 const FAILURES: readonly string[] = ['FATAL', 'PANIC'];
-/** Said at level LOG, before a FATAL that does not repeat it. */
+/** Causes that are logged at level LOG and not repeated in the subsequent FATAL message. */
 const TELLING = /parameter|could not bind|syntax error|could not (open|write|create)|pg_hba/;
 const MISSING_DIRECTORY = /^directory "(\/.+)" does not exist/;
-/** Neither a client that was turned away nor a lost upstream keeps a server from starting. */
+/**
+ * Errors of these processes, such as a rejected client or a lost upstream, do not prevent startup.
+ */
 const OTHERS: readonly string[] = ['client backend', 'walsender', 'walreceiver', 'not initialized'];
 
-/** Of a process that the postmaster had not told to end (postmaster.c, `LogChildExit`). */
+/** Logged when a child process exits unexpectedly (postmaster.c, `LogChildExit`). */
 const EXIT = /\(PID \d+\) (was terminated by|exited with)/;
-/** That was a crash (postmaster.c, `HandleChildCrash`). */
+/** Confirms that the preceding exit was a crash (postmaster.c, `HandleChildCrash`). */
 const CRASH = 'terminating any other active server processes';
-/** The postmaster has ended every other process, and starts them anew. */
+/** Logged when the postmaster restarts all child processes after a crash. */
 const NEW_BEGINNING = 'all server processes terminated; reinitializing';
 
 export const isNewBeginning = ({ message }: LogEntry): boolean => message === NEW_BEGINNING;
@@ -38,19 +40,22 @@ export class ServerMessages {
     this.#sinceStart = [...this.#sinceStart, `${message}${detail}`].slice(-LINES_MAX);
   }
 
-  /** Of a tablespace that it has met in the WAL (tablespace.c, `create_tablespace_directories`). */
+  /**
+   * Tablespace directories that replay found missing (tablespace.c,
+   * `create_tablespace_directories`).
+   */
   get missingDirectories(): readonly string[] {
     return this.#sinceStart.flatMap((words) => MISSING_DIRECTORY.exec(words)?.[1] ?? []);
   }
 
-  /** Which process has crashed, and how, to be told once; null: none has. */
+  /** Returns and clears the message about the crashed process. Null if there was no crash. */
   takeCrash(): string | null {
     const crash = this.#crash;
     this.#crash = null;
     return crash;
   }
 
-  /** Why a start has failed. */
+  /** The cause of a failed start. */
   get ofStart(): string {
     return this.#sinceStart.join('; ') || 'PostgreSQL has ended without saying why';
   }

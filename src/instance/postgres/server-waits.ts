@@ -1,4 +1,4 @@
-/** What a running server does a moment after it was told to, and says to nobody. */
+/** Polls for asynchronous PostgreSQL operations that do not signal their completion. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { walreceiversIn } from '../../adapters/postgres/processes';
@@ -6,16 +6,16 @@ import { IS_STANDBY, SETTING } from '../../adapters/postgres/sql';
 import { OperatingError } from '../../core/errors';
 
 const POLL_MS = 2;
-/** Each question takes processor time from what is waited for. */
+/** Longer than `POLL_MS`, because each query takes CPU time from the promotion. */
 const PROMOTED_POLL_MS = 8;
-/** Promotion replays what was received first. */
+/** A promotion first replays all received WAL. */
 const PROMOTE_MAX_MS = 60_000;
 export const QUERY_MAX_MS = 5000;
 const SETTING_MAX_MS = 2000;
-/** It may wait for a disk, or for an answer about a name. */
+/** The walreceiver may be blocked on disk I/O or a DNS lookup. */
 const STREAM_END_MAX_MS = 5000;
 
-/** Returns as soon as writes are accepted; `check` may break it off. */
+/** Waits until the server accepts writes. `check` may throw to abort the wait. */
 export async function untilPrimary(connection: LocalConnection, check: () => void): Promise<void> {
   const deadlineMs = performance.now() + PROMOTE_MAX_MS;
   for (;;) {
@@ -32,7 +32,7 @@ export async function untilPrimary(connection: LocalConnection, check: () => voi
   }
 }
 
-/** After a reload: returns when new statements see the setting's value. */
+/** Waits until a reloaded setting is visible to new statements. */
 export async function untilSetting(
   connection: LocalConnection,
   name: string,
@@ -54,9 +54,9 @@ export async function untilSetting(
 }
 
 /**
- * Returns when no walreceiver is left. The startup process ends it after a reload, but only when it has
- * replayed all that has come; the same signal ends it at once, and what it has received is on disk then
- * (walreceiver.c, `WalRcvDie`).
+ * Terminates the walreceiver and waits for it to exit. After a reload, the startup process would
+ * send the same signal, but only after replaying all received WAL. The walreceiver flushes its WAL
+ * on exit (walreceiver.c, `WalRcvDie`).
  */
 export async function endWalreceiver(directory: string, abort: AbortSignal): Promise<void> {
   const deadlineMs = performance.now() + STREAM_END_MAX_MS;
@@ -78,6 +78,6 @@ function terminate(pid: number): void {
   try {
     process.kill(pid, 'SIGTERM');
   } catch {
-    // Gone already.
+    // The process has already exited.
   }
 }

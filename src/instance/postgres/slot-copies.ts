@@ -1,23 +1,25 @@
 /**
- * Copies of logical slots on standbys. PostgreSQL completes one when the primary has logged its running
- * transactions, which it does every 15 s, and when the standby looks again, which it does up to 30 s later. A change
- * of primary may come sooner: so both are done every few seconds while there is a new slot, or a new primary.
+ * Speeds up the synchronization of logical slots to standbys. A copy becomes usable only after the
+ * primary logs its running transactions (every 15 s) and the standby polls again (up to 30 s
+ * later). The primary may change before then, so both steps are triggered every few seconds after a
+ * new slot or a new primary appears.
  *
- * The process that copies them ends when a slot is in its way, as an old primary's are. PostgreSQL starts it again
- * after 10 s, but only when its first process has something else to do, or after another minute.
+ * The slot sync worker exits on a conflicting slot, such as one left on a former primary. The
+ * postmaster restarts it after 10 s, but only if another event wakes it, and otherwise a minute
+ * later.
  */
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import { type RareFacts, type RunningReport } from '../../adapters/postgres/observe';
 import { IS_STANDBY, LOG_SNAPSHOT } from '../../adapters/postgres/sql';
 
-/** Longer than it takes where many clients write. */
+/** Longer than synchronization takes under a heavy write load. */
 const HURRY_MS = 60_000;
 const TIMEOUT_MS = 3000;
 
 export interface SlotCopiesOptions {
-  /** On the primary: lets standbys complete their copies. */
+  /** Logs running transactions on the primary, so that standbys can complete their copies. */
   readonly logSnapshot: () => Promise<void>;
-  /** On a standby: lets PostgreSQL look whether a process is missing. */
+  /** Wakes a standby's postmaster, so that it restarts missing workers. */
   readonly connect: () => Promise<void>;
 }
 
@@ -31,7 +33,7 @@ export class SlotCopies {
     this.#options = options;
   }
 
-  /** Whoever observes does not wait for it. */
+  /** Runs its queries in the background, so that the observer is not delayed. */
   hurry(running: RunningReport, { logicalSlots, slotCopier, lacksSlotCopier }: RareFacts): void {
     if (running.state === 'standby') {
       this.#slots = '';
@@ -53,30 +55,33 @@ export class SlotCopies {
   }
 }
 
-/** It waits where no WAL can be written. PostgreSQL logs one by itself, too. */
+/**
+ * Blocks if WAL cannot be written. A failure is harmless, because PostgreSQL also logs snapshots
+ * itself.
+ */
 export const logSnapshot = async (address: LocalAddress): Promise<void> =>
   await askOnce(address, LOG_SNAPSHOT);
 
 export const connectOnce = async (address: LocalAddress): Promise<void> =>
   await askOnce(address, IS_STANDBY);
 
-/** On a connection of its own; it is tried again with the next observation. */
+/** Runs a query on a separate connection. After a failure, the next observation retries it. */
 async function askOnce(address: LocalAddress, text: string): Promise<void> {
   const connection = new LocalConnection(address);
   try {
     await connection.query(text, { timeoutMs: TIMEOUT_MS });
   } catch {
-    // What does not answer is reported by whoever observes.
+    // The observer reports an unresponsive server.
   } finally {
     connection.close();
   }
 }
 
-/** To a process of PostgreSQL it says that its settings may have changed: it ends its pause. */
+/** SIGHUP interrupts a PostgreSQL process's sleep and only makes it reload its configuration. */
 function wake(pid: number): void {
   try {
     process.kill(pid, 'SIGHUP');
   } catch {
-    // It has just ended.
+    // The process has already exited.
   }
 }

@@ -25,10 +25,15 @@ import { readRestoreNote } from '../restore/in-place';
 import { configureUpstream } from './upstream';
 import { dataDirectory } from '../volume/volume';
 
-/** A standby that cannot become consistent never accepts connections: it is not waited for. */
+/**
+ * How often to check for a standby that cannot reach consistency, and so would never become ready.
+ */
 const STUCK_POLL_MS = 200;
 
-/** All of them, and not only the one without which it has ended: others may follow in the WAL. */
+/**
+ * Creates the directories of all the upstream's tablespaces, because later WAL may need more of
+ * them.
+ */
 async function provideTablespacesOf(
   { environment, secrets, log }: Using<'environment' | 'log' | 'secrets'>,
   upstream: Upstream,
@@ -42,8 +47,8 @@ async function provideTablespacesOf(
 }
 
 /**
- * An old primary that knows where its successor's timeline begins follows it at once. Otherwise it asks for
- * its own timeline first, and looks for the next one when that has ended.
+ * Fetches the new timeline history, so that a former primary follows its successor immediately.
+ * Otherwise it would first stream its old timeline to the end.
  */
 async function noteTimeline(
   { environment, secrets, log }: Using<'environment' | 'log' | 'secrets'>,
@@ -84,7 +89,7 @@ export async function startStandby(
   state.set({ rejoin: known !== null && isOfNote(known) ? known : null });
   if (isAligned !== true && !(await isFitToFollow(performer, upstream, signal))) return;
   if (upstream !== null && postgres.lacksDirectory) await provideTablespacesOf(performer, upstream);
-  // What was said before this start is not about it.
+  // Earlier failures do not apply to this start.
   postgres.forgetStreamFailures();
   const stuck = new AbortController();
   const watch = setInterval(() => {
@@ -107,8 +112,8 @@ export async function startStandby(
 }
 
 /**
- * Without an assignment yet, a server starts with the settings that it had before; and so it does
- * when the new ones are refused: they are tried again, and complained of, once it runs.
+ * Starts with the previous settings if there is no assignment yet or the new settings are rejected.
+ * Rejected settings are retried and reported once the server is running.
  */
 export async function start(
   performer: Using<
@@ -135,7 +140,8 @@ export async function start(
     await postgres.start(signal, { ...options, ...how });
   };
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
-  // A set that is not known any more stays in force until a leader says better.
+  // Without an assignment, the synchronous set on disk stays in effect until an operator replaces
+  // it.
   if (task !== undefined) await writeSync(directory, sync);
   const syncApplied = task === undefined ? null : renderSyncNames(sync);
   state.set({
@@ -152,14 +158,14 @@ export async function start(
     if (state.values.assignment === null) await starting();
     else state.set({ settingsApplied: await configure(performer, starting) });
   } catch (error) {
-    // Former settings would open the doors of a copy that nobody may reach.
+    // The previous settings would let clients connect to a copy that must stay isolated.
     if (options.isSecluded === true) throw error;
     await startAsBefore(performer, error, { starting, signal });
   }
   await keepSettings(directory);
 }
 
-/** Of the database in the data directory, for PostgreSQL to find it when it starts. */
+/** Opens the archive for the data directory's database system, before PostgreSQL starts. */
 export async function openArchive({
   environment,
   archive,

@@ -1,4 +1,4 @@
-/** The ever harder ways to end PostgreSQL: fast, immediate, by killing each of its processes. */
+/** Stops PostgreSQL, escalating from fast to immediate shutdown to killing every process. */
 import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
@@ -9,13 +9,13 @@ export interface StopLimits {
   readonly immediateMs: number;
 }
 
-/** The steps of a fence, as moments on the clock of `performance.now()`. */
+/** Deadlines of the fencing steps, on the `performance.now()` clock. */
 export interface FenceTimes {
   readonly quitAtMs: number;
   readonly killAtMs: number;
 }
 
-/** The first signal is sent at once. */
+/** Sends the first signal synchronously. */
 export async function stopPostmaster(
   postmaster: Postmaster,
   limits: StopLimits,
@@ -30,7 +30,7 @@ export async function stopPostmaster(
   await postmaster.kill();
 }
 
-/** The first signal is sent at once, unless it is too late for it. */
+/** Sends the first signal synchronously, unless its deadline has passed. */
 export async function fencePostmaster(
   postmaster: Postmaster,
   { quitAtMs, killAtMs }: FenceTimes,
@@ -43,7 +43,7 @@ export async function fencePostmaster(
   await postmaster.kill();
 }
 
-/** A step for which the time is over already is left out. */
+/** Returns whether the postmaster exited by `atMs`. Sends no signal if that time has passed. */
 async function stopsBy(
   atMs: number,
   postmaster: Postmaster,
@@ -55,7 +55,7 @@ async function stopsBy(
   return await postmaster.exitsWithin(leftMs);
 }
 
-/** What began before a fence must not go on after it, and nothing begins during one. */
+/** Ensures that no operation continues across a fence or starts during one. */
 export class Fences {
   #count = 0;
   #underWay = 0;

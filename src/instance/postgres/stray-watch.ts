@@ -1,7 +1,7 @@
 /**
- * Whether a running standby has replayed what its upstream has written. It is asked when the stream
- * begins, now and then, and more often while replay stands still: PostgreSQL waits for ever for a
- * record that fits to what it should not have replayed, and its position may be the furthest of all.
+ * Verifies that a running standby has replayed only WAL that its upstream wrote. A standby that
+ * replayed stray WAL waits forever for a matching record, yet may report the highest LSN. The check
+ * runs when streaming starts, periodically, and more often while replay is stalled.
  */
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
@@ -29,11 +29,11 @@ export interface StrayWatchOptions {
   readonly log: Log;
 }
 
-/** The end of the WAL with which a standby was started while its upstream was away. */
+/** The last WAL page of a standby that started while its upstream was unreachable. */
 interface Unproven {
   readonly own: StandbyWal;
   readonly page: WalPart;
-  /** How far it has got with that, before anything was streamed; null: not seen yet. */
+  /** The replay position reached before streaming began, or null if not yet observed. */
   readonly replayedLsn: Lsn | null;
   readonly isStreamedOver: boolean;
 }
@@ -55,7 +55,9 @@ export class StrayWatch implements Worker {
     this.#options = options;
   }
 
-  /** A stream writes over the page that was replayed: it is compared as soon as there is an upstream. */
+  /**
+   * Saves the last WAL page for comparison with the upstream, because streaming will overwrite it.
+   */
   async begin(own: StandbyWal | null): Promise<void> {
     const page = own === null ? null : await lastPage(own.wal, own.timeline, null);
     this.#unproven =
@@ -121,7 +123,7 @@ export class StrayWatch implements Worker {
     const followed = await lookAt(upstream, secrets.replication);
     const strayLsn =
       (await this.#strayAtStart(followed)) ?? (await strayBefore(replayedLsn, own, followed));
-    // Meanwhile it may have become something else.
+    // The server may have been stopped or promoted during the comparison.
     if (strayLsn === null || this.#options.postgres.report.state !== 'standby') return;
     log.warn('It has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,

@@ -1,18 +1,18 @@
 /**
- * Why a standby does not stream, from the failures that its walreceiver reports. Its status alone
- * does not tell: PostgreSQL shows `streaming` from the moment in which it is connected, also when
- * the upstream refuses the stream right after (walreceiver.c), ten times a second.
+ * Determines from the walreceiver's errors why a standby is not streaming. The status alone is
+ * unreliable: PostgreSQL shows `streaming` as soon as it connects (walreceiver.c), even if the
+ * upstream then rejects the stream ten times a second.
  */
 
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { type StandbyReport } from '../../core/protocol';
 
-/** Connected is not enough: only a standby that has heard of the upstream's WAL streams. */
+/** A connected standby counts as streaming only after it has received the upstream's LSN. */
 export function isStreaming({ receiver, upstreamLsn }: StandbyReport): boolean {
   return receiver?.status === 'streaming' && upstreamLsn !== null;
 }
 
-/** Said at level LOG, again and again, when the upstream has left the timeline for another one. */
+/** Logged repeatedly at level LOG when the upstream has switched to a different timeline. */
 const FORKED =
   /^(new timeline \d+ (forked off|is not a child of)|primary server contains no more WAL)/;
 
@@ -22,23 +22,27 @@ export function isStreamFailure({ level, message, fields }: LogEntry): boolean {
   return backend === 'walreceiver' && (level !== 'LOG' || FORKED.test(message));
 }
 
-/** The upstream has sent all that it had, and stops. */
+/** Whether the upstream ended the stream after sending all its WAL. */
 export const isStreamEnd = ({ message, fields }: LogEntry): boolean =>
   fields['backend'] === 'walreceiver' && message.startsWith('replication terminated by primary');
 
 /** A change of role interrupts the stream for less than this. */
 const LASTING_MS = 3000;
-/** An attempt may take as long as the connect timeout; without failures for longer, all is well. */
+/**
+ * A series of failures ends after this quiet period. One attempt can take the whole connect
+ * timeout.
+ */
 const OVER_AFTER_MS = 6000;
-/** A stream that was not refused within this time is one. */
+/** A stream is considered established after this long without a failure. */
 const STREAMS_AFTER_MS = 1500;
 
 /**
- * PostgreSQL turns to the archives then, and does not ask the upstream again before it has replayed all that they
- * have. Only when it asks for the same segment again, they lack it, too, and a new copy is needed.
+ * After this error, PostgreSQL replays all archived WAL before it tries the upstream again. A
+ * reclone is needed only if it then requests the same segment, which shows that the archives lack
+ * it too.
  */
 const REMOVED = /requested WAL segment \w+ has already been removed/;
-/** Other servers' archives may be silent for a while, and that costs less than a copy. */
+/** Waiting for a temporarily unreachable peer archive is cheaper than a reclone. */
 const REMOVED_LASTING_MS = 10_000;
 
 interface Failures {
@@ -48,7 +52,9 @@ interface Failures {
 }
 
 export class StreamFailures {
-  /** On its own: other failures may come between two refusals of one segment. */
+  /**
+   * Tracked separately, because other failures may occur between two errors for the same segment.
+   */
   #removed: Failures | null = null;
   #others: Failures | null = null;
 
@@ -68,8 +74,8 @@ export class StreamFailures {
   }
 
   /**
-   * The last failure of a series that has lasted for so long; null when there is none. One alone is no series:
-   * PostgreSQL may be replaying what the archives have.
+   * Returns the latest error of a series that spans at least `forMs`, or null. A single failure
+   * does not count, because PostgreSQL may be replaying archived WAL.
    */
   lasting(nowMs: number, isStreaming: boolean, forMs = LASTING_MS): string | null {
     const quietMs = nowMs - Math.max(this.#removed?.lastMs ?? 0, this.#others?.lastMs ?? 0);

@@ -1,6 +1,7 @@
 /**
- * What the workers of subscriptions have failed with lately. Statistics only count their errors, and a worker
- * that fails is started again every few seconds: the log alone says why.
+ * Collects recent errors of subscription workers from the log, which is the only source of their
+ * cause. The statistics views only count errors, and a failed worker is restarted every few
+ * seconds.
  */
 import { type LogEntry } from '../../adapters/postgres/log-line';
 
@@ -13,7 +14,7 @@ const STARTED =
 const FAILURES: readonly string[] = ['ERROR', 'FATAL'];
 
 export class SubscriptionWords {
-  /** Which subscription a process works for. */
+  /** Subscription names by worker PID. */
   readonly #subscriptions = new Map<string, string>();
   readonly #failures = new Map<string, { readonly words: string; readonly atMs: number }>();
 
@@ -34,7 +35,7 @@ export class SubscriptionWords {
     this.#failures.set(subscription, { words: message, atMs: nowMs });
   }
 
-  /** null: nothing has failed. */
+  /** The subscription's latest error, or null if it has not failed recently. */
   of(subscription: string, nowMs: number): string | null {
     const failure = this.#failures.get(subscription);
     if (failure === undefined) return null;

@@ -1,4 +1,4 @@
-/** Keeps the WAL summarizer from holding up a promotion, and from keeping WAL for ever. */
+/** Prevents the WAL summarizer from delaying a promotion or retaining WAL indefinitely. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
@@ -17,16 +17,16 @@ export interface SummariesOptions {
   readonly log: Log;
 }
 
-/** PostgreSQL has summaries since then. */
+/** The first PostgreSQL version with WAL summaries. */
 const FIRST_VERSION = 17;
 const WATCH_EVERY_MS = 10_000;
 const QUERY_MAX_MS = 2000;
-/** What a promotion may lose by waiting for a summarizer that has just been woken. */
+/** How long a promotion may wait for the summarizer to catch up. */
 const CATCH_UP_MAX_MS = 100;
 const CATCH_UP_POLL_MS = 5;
 const WAKE_EVERY_MS = 20;
 const STAY_AWAKE_EVERY_MS = 100;
-/** Later another process may have its number. */
+/** Limited, because the summarizer's PID could eventually be reused. */
 const STAY_AWAKE_MAX_MS = 10_000;
 
 export class Summaries implements Worker {
@@ -41,7 +41,7 @@ export class Summaries implements Worker {
     this.#options = options;
   }
 
-  /** While a promotion may come: the summarizer reads what there is, and has little left to read then. */
+  /** Keeps waking the summarizer before a possible promotion, so that its backlog stays small. */
   async stayAwake(isWanted: boolean): Promise<void> {
     this.#letSleep();
     if (!isWanted || !this.#hasSummaries) return;
@@ -58,7 +58,7 @@ export class Summaries implements Worker {
     this.#staying = null;
   }
 
-  /** The summarizer is woken until the promotion is over, or left out of it. */
+  /** Keeps waking the summarizer during a promotion, or disables it if it cannot catch up. */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.#isPromoting = true;
     this.#letSleep();
@@ -79,7 +79,7 @@ export class Summaries implements Worker {
     return this.#options.majorVersion >= FIRST_VERSION;
   }
 
-  /** The process to be woken; null when there is none that a promotion waits for. */
+  /** Returns the PID to wake, or null if the promotion will not wait for a summarizer. */
   async #prepare(): Promise<number | null> {
     if (!this.#hasSummaries) return null;
     const deadlineMs = performance.now() + CATCH_UP_MAX_MS;
@@ -116,7 +116,9 @@ export class Summaries implements Worker {
     return row;
   }
 
-  /** Every process has the new setting, or will have it before it hears of the promotion. */
+  /**
+   * Disables summarization. Every process sees the new setting before it learns of the promotion.
+   */
   async #leaveOut(because: string): Promise<void> {
     const { directory, log, postgres } = this.#options;
     log.warn('WAL is not summarized for now: the next backup must be a full one', { because });
@@ -125,7 +127,7 @@ export class Summaries implements Worker {
     await postgres.untilSetting('summarize_wal', 'off');
   }
 
-  /** What an earlier boot has left out, too. */
+  /** Re-enables summarization, even if an earlier instance manager disabled it. */
   async #takeIn(): Promise<void> {
     const { directory, log, postgres } = this.#options;
     const path = join(directory, SUMMARIES_FILE);
@@ -136,11 +138,11 @@ export class Summaries implements Worker {
   }
 }
 
-/** Any signal that it handles wakes it; this one makes it read its settings. */
+/** Any handled signal wakes the summarizer. SIGHUP only makes it reload its configuration. */
 function wake(pid: number | null): void {
   try {
     if (pid !== null) process.kill(pid, 'SIGHUP');
   } catch {
-    // It has ended: nobody waits for it then.
+    // The summarizer has exited, so it cannot delay anything.
   }
 }

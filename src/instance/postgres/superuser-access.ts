@@ -1,6 +1,6 @@
 /**
- * A superuser's login for a person, from the operators' networks only. It lasts for minutes; a session
- * that has begun by then goes on.
+ * Gives a user a temporary superuser login, valid only from the operators' networks. The password
+ * expires after ten minutes, but established sessions continue.
  */
 import { superuserPassword } from '../../adapters/keys';
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
@@ -13,9 +13,9 @@ import { type Secrets } from '../cluster-keys';
 const TIMEOUT_MS = 5_000;
 
 export interface LoginWanted {
-  /** Used for no other one: the password is made from it. */
+  /** Must be unique, because the password is derived from it. */
   readonly id: string;
-  /** Who asks, for the log. */
+  /** The requesting user, for the log. */
   readonly by: string;
 }
 
@@ -27,7 +27,7 @@ export interface SuperuserAccessOptions {
 
 export class SuperuserAccess {
   readonly #options: SuperuserAccessOptions;
-  /** Lets them in, by PostgreSQL's own rules. */
+  /** Updates pg_hba.conf to allow the login. */
   #admit: () => Promise<void> = async () => {
     await Promise.resolve();
   };

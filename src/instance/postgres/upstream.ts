@@ -1,4 +1,4 @@
-/** From whom a standby takes its WAL, and how it leaves him for good. */
+/** Attaches a standby to its upstream and detaches it. */
 import { rm } from 'node:fs/promises';
 import { writeDurably } from '../../adapters/postgres/durable-files';
 import { type Upstream } from '../../core/protocol';
@@ -15,7 +15,7 @@ const mayCopySlots = (
 ): boolean =>
   assignment !== null && areSlotsCopied(userParameters(assignment.settings), majorVersion);
 
-/** What a start, or a reload, then follows. */
+/** Takes effect at the next start or reload. */
 export async function configureUpstream(
   {
     environment,
@@ -34,9 +34,10 @@ export async function configureUpstream(
 }
 
 /**
- * Returns when nothing comes any more, neither by a stream nor from an archive. That is reported as soon as it
- * is so, how far this server is has been looked at since, and a restart would not undo it: an election waits for it.
- * The startup process, which asks for a walreceiver, hears of it last: one that is started until then has no password.
+ * Stops all WAL from arriving, by streaming or from an archive. An election waits for this, so it
+ * is reported as soon as the stream has ended, the final LSN has been observed and the change would
+ * survive a restart. The startup process learns of it last, but any walreceiver that it starts in
+ * the meantime has no password.
  */
 export async function leaveUpstream(
   {
@@ -58,14 +59,14 @@ export async function leaveUpstream(
     await postgres.endStream(signal);
     await postgres.look();
   };
-  // Both in any case: what is broken off is done again at once.
+  // Wait for both even if one fails, because an aborted action is retried immediately.
   await allDone([writeUpstream(directory, null, machine, { copiesSlots }), end()]);
   state.set({ hasLeft: true });
   await postgres.reload({ isReported: false });
   postgres.forgetStreamFailures();
 }
 
-/** Waits for all, also when one of them fails. */
+/** Like `Promise.all`, but rejects only after every promise has settled. */
 async function allDone(work: readonly Promise<void>[]): Promise<void> {
   await Promise.allSettled(work);
   await Promise.all(work);

@@ -1,7 +1,6 @@
 /**
- * A standby that accepts no connections (`hot_standby = off`): nobody can ask it, so that its files
- * are looked at, and what it asks the archive for. Both say a little less than it has replayed, and
- * never more.
+ * Observes a standby that accepts no connections (`hot_standby = off`), using its control file and
+ * its archive requests. Both give a lower bound on the replay position.
  */
 import { statfs } from 'node:fs/promises';
 import { readControlData } from '../../adapters/postgres/control-data';
@@ -16,7 +15,7 @@ export interface WarmObserverOptions {
   /** The data directory. */
   readonly directory: string;
   readonly binDirectory: string;
-  /** Up to where it has replayed all that the archive gave it; null when that is not known. */
+  /** The LSN up to which archived WAL has been replayed, or null if unknown. */
   readonly shippedLsn: () => Lsn | null;
   readonly log: Log;
   readonly onChange: () => void;
@@ -31,12 +30,12 @@ export class WarmObserver {
     this.#options = options;
   }
 
-  /** null: it is not looked at. */
+  /** Null if the observer is stopped or the control data is unreadable. */
   get report(): StandbyReport | null {
     return this.#report;
   }
 
-  /** Looks once, and then again and again until `end` is called. */
+  /** Observes once, then polls in the background until `end` is called. */
   async begin(): Promise<void> {
     this.#timer = setInterval(() => void this.look(), LOOK_EVERY_MS);
     await this.look();
