@@ -1,4 +1,4 @@
-/** Compares the data directory with its upstream: has it anything that the upstream has not? */
+/** Determines whether the local data directory contains WAL that the upstream lacks. */
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { readWalBeyond, type WalSource } from '../../adapters/postgres/diverged-wal';
@@ -29,16 +29,16 @@ import { afterComparison, rejoinOf, type Standing } from './ladder';
 import { strayBefore, type Followed } from './stray';
 import { noteLossless } from './lossless';
 
-/** The WAL of this server, which is stopped. */
+/** The WAL of the stopped local server. */
 export interface OwnWal extends Lineage, Pick<WalSource, 'walDirectory'> {
   readonly control: ControlData;
 }
 
-/** A stop before a comparison is like any other one. */
+/** The same timeouts as for any other shutdown. */
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
 
-/** Notes where this server stands, for `nextRung`. */
+/** Runs the comparison and stores the result for `nextRung`. */
 export async function compare(
   performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, suspicion }: Extract<Action, { kind: 'compare' }>,
@@ -51,8 +51,8 @@ export async function compare(
 }
 
 /**
- * Where this server stands. One that runs is stopped for it: the end of what a running one receives
- * moves. Throws while the upstream cannot be asked, or is no primary yet.
+ * Compares this server with the upstream. A running server is stopped first, so that its end of WAL
+ * is fixed. Throws if the upstream is unreachable or not yet primary.
  */
 export async function standingTo(
   performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
@@ -83,7 +83,10 @@ export async function standingTo(
   return { kind: 'outrun', segment };
 }
 
-/** Of a server that was a standby; null, too, when its upstream cannot say. The mark outlives a restart. */
+/**
+ * Returns the LSN from which a stopped standby replayed stray WAL, and records it durably. Null if
+ * there is none or the comparison is not possible.
+ */
 export async function strayOf(
   performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   { control, ...lineage }: OwnWal,
@@ -106,7 +109,7 @@ export async function strayOf(
   }
 }
 
-/** Nothing waits for an answer from a place where nobody is any more. */
+/** Stops waiting on abort, because an upstream that has moved will never respond. */
 async function unlessAborted<T>(signal: AbortSignal, answer: Promise<T>): Promise<T> {
   const aborted = new Promise<never>((_, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
@@ -114,7 +117,7 @@ async function unlessAborted<T>(signal: AbortSignal, answer: Promise<T>): Promis
   return await Promise.race([answer, aborted]);
 }
 
-/** The timelines of a stopped server, and where its WAL ends at least. */
+/** Reads a stopped server's timeline history and a lower bound on its end of WAL. */
 export async function readOwnWal({
   environment,
   postgres,
@@ -130,7 +133,7 @@ export async function readOwnWal({
   return { timeline, history: parseTimelineHistory(text), walDirectory, control: report.control };
 }
 
-/** The segments of the data directory. */
+/** The WAL directory and its segment size. */
 export async function walOf({
   archive,
   environment,
@@ -142,7 +145,7 @@ export async function walOf({
   return { path: join(directory, 'pg_wal'), segmentBytes };
 }
 
-/** What pg_waldump needs to read this server's WAL. */
+/** The parameters for reading this server's WAL with pg_waldump. */
 export async function walSource(
   { environment }: Using<'environment'>,
   { walDirectory }: OwnWal,
@@ -153,7 +156,10 @@ export async function walSource(
   return { walDirectory, segmentBytes: Number(segmentBytes), binDirectory, signal };
 }
 
-/** A server that was not stopped as primary, in order, may have more than its control data says. */
+/**
+ * Whether local WAL extends past the fork. The control data is conclusive only for a primary that
+ * was shut down cleanly.
+ */
 async function goesBeyond(
   performer: Using<'environment'>,
   own: OwnWal,
@@ -169,8 +175,8 @@ async function goesBeyond(
 }
 
 /**
- * On one timeline nobody can have more than its primary, unless the primary's disk has lost some.
- * Neither copy is thrown away for that by a program.
+ * A server can be ahead of its primary on the same timeline only if the primary's disk lost WAL.
+ * The user must then decide which copy to discard.
  */
 function refuseAhead({ control }: OwnWal, { lsn }: UpstreamSeen, { server }: Upstream): void {
   if (compareLsn(control.endLsn, lsn) <= 0) return;
@@ -181,7 +187,10 @@ function refuseAhead({ control }: OwnWal, { lsn }: UpstreamSeen, { server }: Ups
   throw new OperatingError('refused', 'AheadOfUpstream', message);
 }
 
-/** A history file that is missing looks the same: no reason to give up what may be the last copy. */
+/**
+ * A missing history file has the same symptom, so do not discard what may be the last copy of the
+ * data.
+ */
 function unrelated({ server }: Upstream): OperatingError {
   const message =
     `no timeline of this server is one of ${server}'s: where they parted is not known. Compare the ` +

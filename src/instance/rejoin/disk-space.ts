@@ -1,23 +1,23 @@
-/** Room on the data volume: looked at before anything is written that could fill it. */
+/** Checks the free space on the data volume before an operation that could fill it. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifMissing } from '../../adapters/files/missing';
 import { OperatingError } from '../../core/errors';
 
 export interface RoomWanted {
-  /** Stable word for the problem: `NoRoomToRewind`, … */
+  /** Stable error code, e.g. `NoRoomToRewind`. */
   readonly reason: string;
-  /** `rewinding to pg2`, as the beginning of a sentence. */
+  /** Start of the error message, e.g. `rewinding to pg2`. */
   readonly what: string;
   readonly bytes: number;
   readonly advice: string;
 }
 
-/** Other servers of the node's volumes, and WAL while it goes on, want some of it too. */
+/** Headroom for other servers on the same file system and for WAL written in the meantime. */
 const SPARE_BYTES = 64 * 1024 * 1024;
 const MEGABYTE = 1024 * 1024;
 
-/** Throws, with the figures and what to do, when there is less than is needed. */
+/** Throws, with the sizes and a hint, if there is not enough free space. */
 export async function requireRoom(volume: string, wanted: RoomWanted): Promise<void> {
   const { bavail, bsize } = await statfs(volume);
   const freeBytes = bavail * bsize;
@@ -30,8 +30,8 @@ export async function requireRoom(volume: string, wanted: RoomWanted): Promise<v
 }
 
 /**
- * Bytes in the files of a directory and all below, where links lead, too: a tablespace is one. What
- * vanishes meanwhile does not count.
+ * Total size of a directory tree. Follows symlinks in order to include tablespaces, and ignores
+ * files that are deleted concurrently.
  */
 export async function directoryBytes(path: string): Promise<number> {
   const entries = await readdir(path, { withFileTypes: true }).catch(ifMissing([]));

@@ -1,9 +1,9 @@
 /**
- * WAL that only this server has, put aside before a rewind or a re-clone would lose it, with a note
- * of what it holds. Folders in the data volume:
+ * Saves WAL that exists only on this server, with a summary of its contents, before a rewind or
+ * reclone destroys it. Layout on the data volume:
  *
  *     diverged/<time>-tl<timeline>-<position>/
- *         <segments from the fork on>   readable by pg_waldump; the unused rest is not stored
+ *         <segments from the fork on>   readable by pg_waldump; the unused tail is sparse
  *         <timeline>.history
  *         loss.json
  */
@@ -35,14 +35,14 @@ export interface KeepOptions {
   readonly own: OwnWal;
   readonly fork: Fork;
   readonly source: WalSource;
-  /** In which the server was primary, as far as it knows. */
+  /** The term in which the diverged WAL was written, as far as this server knows. */
   readonly term: number;
   readonly now: Date;
 }
 
 /**
- * Puts aside what the server has beyond the fork and measures it; null when no transaction is lost
- * with it. What was put aside before is not put aside again. Durable when this returns.
+ * Durably saves and measures the WAL after the fork. Returns null if it contains no committed or
+ * prepared transaction. WAL that has already been saved is not copied again.
  */
 export async function keepDivergedWal(options: KeepOptions): Promise<Divergence | null> {
   const { volume, own, fork, source, term, now } = options;
@@ -68,7 +68,7 @@ export async function keepDivergedWal(options: KeepOptions): Promise<Divergence 
   return divergence;
 }
 
-/** The note in the newest folder; null when nothing was ever put aside. */
+/** Reads the most recent `loss.json`, or returns null if there is none. */
 export async function newestDivergence(volume: string): Promise<Divergence | null> {
   const folder = divergedFolder(volume);
   const names = await readdir(folder).catch(ifMissing([]));
@@ -79,7 +79,7 @@ export async function newestDivergence(volume: string): Promise<Divergence | nul
   const text = newest === undefined ? null : await readText(join(folder, newest, LOSS));
   if (text === null) return null;
   const value = JSON.parse(text) as Divergence;
-  // It is told, and nothing depends on it.
+  // The record is only informational, so a newer format is ignored rather than treated as an error.
   return whyTooNew(value) === null ? withoutVersion(value, LOSS) : null;
 }
 
@@ -117,7 +117,7 @@ async function writeFolder(
   await syncDirectory(folder);
 }
 
-/** Of the last segment only what is in use is stored; the rest reads as zeros. */
+/** Copies only the used part of a segment. The rest of the file is sparse and reads as zeros. */
 async function copySegment(
   { name, usedBytes }: SegmentPart,
   from: string,
@@ -145,5 +145,5 @@ async function syncFile(path: string, size?: number): Promise<void> {
 const isSame = (known: Divergence, { timeline, endLsn }: Fork, { commits }: WalBeyond): boolean =>
   known.timeline === timeline && known.fromLsn === endLsn && known.transactions === commits;
 
-/** `20261121T143000.123Z`: sorts by time, and is a good name for a folder. */
+/** A sortable timestamp that is safe in file names, e.g. `20261121T143000.123Z`. */
 const stamp = (now: Date): string => now.toISOString().replaceAll(/[-:]/g, '');

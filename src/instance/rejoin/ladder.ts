@@ -1,35 +1,35 @@
 /**
- * How a server comes back as a standby: the cheapest way that is right. Pure.
+ * Pure functions that choose the cheapest safe method (rung) for a server to rejoin as a standby.
  *
- * A rung is taken when nothing speaks against it and it has not failed before; what spoke against
- * the cheaper ones is the reason that is logged and shown. The last rung fits always: the copy that
- * it replaces is removed only after the new one has been seen streaming.
+ * The first method that applies and has not already failed is chosen. The reasons for rejecting
+ * cheaper methods are logged and shown to the user. A reclone always applies, because the old copy
+ * is deleted only after the new one is streaming.
  */
 import { type Lsn } from '../../core/postgres/lsn';
 import { type Upstream } from '../../core/protocol';
 import { type Fork } from '../../core/replication/timelines';
 
-/** Where a data directory stands, compared with its upstream. */
+/** The result of comparing a data directory with its upstream. */
 export type Standing =
-  /** It has nothing that the upstream has not. */
+  /** The upstream has all of the local WAL. */
   | { readonly kind: 'aligned' }
-  /** It has WAL beyond the last position that both have. */
+  /** The local WAL continues past the timeline fork. */
   | { readonly kind: 'diverged'; readonly fork: Fork }
-  /** It has replayed WAL on their common timeline that the upstream never wrote. */
+  /** The server replayed WAL on the common timeline that the upstream never wrote. */
   | { readonly kind: 'stray'; readonly fromLsn: Lsn }
-  /** It needs WAL that the upstream does not have any more. */
+  /** The server needs WAL that the upstream has already removed. */
   | { readonly kind: 'outrun'; readonly segment: string };
 
-/** What is known of the way back to one upstream. */
+/** The state of an attempt to rejoin one upstream. */
 export interface Rejoin {
   readonly upstream: Upstream;
-  /** null: to be looked at, or looked at again. */
+  /** Null if there is no current comparison result. */
   readonly standing: Standing | null;
-  /** Why PostgreSQL could not go on as a standby; null when nothing is known against it. */
+  /** The error that kept PostgreSQL from following the upstream, or null if there was none. */
   readonly suspicion: string | null;
-  /** There was a suspicion once before, and no reason for it was found. */
+  /** Whether a comparison has already failed to explain one such error. */
   readonly isAcquitted: boolean;
-  /** Why a rung has not worked, by its name. */
+  /** The error of each method that has failed. */
   readonly failed: Readonly<Partial<Record<RungName, string>>>;
 }
 
@@ -37,7 +37,7 @@ export type RungName = 'start' | 'rewind' | 'reclone';
 
 export interface Rung {
   readonly name: RungName;
-  /** Why none of the cheaper ones. */
+  /** Why the cheaper methods were rejected. */
   readonly because: string;
 }
 
@@ -48,7 +48,7 @@ export interface LadderFacts {
   readonly failed: Rejoin['failed'];
 }
 
-/** Cheapest first; each says what speaks against it. A rewind with WAL from an archive goes third. */
+/** Cheapest first. `obstacle` returns the reason why a method does not apply. */
 const LADDER: readonly {
   readonly name: RungName;
   readonly obstacle: (facts: LadderFacts) => string | null;
@@ -57,7 +57,6 @@ const LADDER: readonly {
   { name: 'rewind', obstacle: againstRewind },
 ];
 
-/** The rung to take. */
 export function nextRung(facts: LadderFacts): Rung {
   const reasons: string[] = [];
   for (const { name, obstacle } of LADDER) {
@@ -68,24 +67,24 @@ export function nextRung(facts: LadderFacts): Rung {
   return { name: 'reclone', because: reasons.join('; ') };
 }
 
-/** What is known of the way to this upstream; nothing, when it was another one before. */
+/** Returns the rejoin state for this upstream, starting afresh if the upstream has changed. */
 export function rejoinOf(known: Rejoin | null, upstream: Upstream): Rejoin {
   if (known !== null && isSamePlace(known.upstream, upstream)) return known;
   return { upstream, standing: null, suspicion: null, isAcquitted: false, failed: {} };
 }
 
-/** Whether it can follow shows now: what was seen before does not count any more. */
+/** Clears earlier findings, because the start itself shows whether the server can follow. */
 export const beforeStart = (known: Rejoin): Rejoin => ({
   ...known,
   standing: null,
   suspicion: null,
 });
 
-/** Whether there is anything that would be decided differently without it. */
+/** Whether the state differs from the initial one, and so could affect a decision. */
 export const isOfNote = ({ standing, suspicion, isAcquitted, failed }: Rejoin): boolean =>
   standing !== null || suspicion !== null || isAcquitted || Object.keys(failed).length > 0;
 
-/** A server whose suspicion was found to be without reason twice is not started a third time. */
+/** After two failures that no comparison explains, a plain start is not tried a third time. */
 export function afterComparison(before: Rejoin, standing: Standing): Rejoin {
   const { suspicion } = before;
   if (suspicion === null || standing.kind !== 'aligned') return { ...before, standing };
@@ -114,7 +113,7 @@ function againstRewind({ isHalfRewound, standing }: LadderFacts): string | null 
   return standing.kind === 'diverged' ? null : 'a rewind would not change that';
 }
 
-/** The slot is this server's own, whatever its name. */
+/** Ignores the slot, which belongs to this server and does not identify the upstream. */
 function isSamePlace(a: Upstream, b: Upstream): boolean {
   return a.server === b.server && a.host === b.host && a.port === b.port;
 }

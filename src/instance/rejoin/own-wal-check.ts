@@ -1,4 +1,4 @@
-/** What is looked at in the WAL of a stopped server before PostgreSQL replays it. */
+/** Checks and cleans up a stopped server's WAL before PostgreSQL replays it. */
 import { clearLeftOvers } from '../../adapters/postgres/own-wal';
 import { timeLimit } from '../../adapters/time-limit';
 import { messageOf } from '../../core/errors';
@@ -9,10 +9,13 @@ import { dataDirectory } from '../volume/volume';
 import { readOwnWal, strayOf, walOf } from './compare';
 import { clearTail, lookAt, type Followed } from './stray';
 
-/** An upstream that is there answers within milliseconds; a standby may be wanted without it. */
+/**
+ * A reachable upstream responds within milliseconds, and a standby must be able to start without
+ * it.
+ */
 const UPSTREAM_MAX_MS = 2000;
 
-/** Segments of a timeline that was left, under the names of the one after it. */
+/** Clears old-timeline WAL from segments that were recycled under the new timeline's names. */
 export async function clearLeftOverWal(
   performer: Using<'archive' | 'environment' | 'log'>,
 ): Promise<void> {
@@ -22,8 +25,9 @@ export async function clearLeftOverWal(
 }
 
 /**
- * Clears what a standby has behind the WAL that it has received. False: it has replayed some of that
- * already, and must not be started to follow anybody. An upstream that does not answer is not waited for.
+ * Clears stale records after the WAL that a standby received. Returns false if it has already
+ * replayed some of them, in which case it must not start as a follower. Does not wait for an
+ * unreachable upstream.
  */
 export async function isFitToFollow(
   performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state' | 'strays'>,
@@ -35,7 +39,7 @@ export async function isFitToFollow(
   if (report.state !== 'stopped' || report.control === null) return true;
   const { systemIdentifier } = report.control;
   const directory = dataDirectory(environment.dataVolume);
-  // Who is told to follow nobody is to be promoted, or has left its upstream.
+  // An assignment without an upstream means that the server is detached or about to be promoted.
   const isTold = upstream !== null || state.values.assignment !== null;
   const place = isTold ? upstream : await readUpstream(directory, systemIdentifier);
   if (place === null || place.slot === null) return true;
@@ -80,7 +84,7 @@ async function isFit(
   return true;
 }
 
-/** Or why there is none in time. */
+/** Returns the result, or an Error on failure or timeout. */
 async function answerOf<T>(answer: Promise<T>, limit: AbortSignal): Promise<T | Error> {
   const late = new Promise<Error>((resolve) => {
     limit.addEventListener('abort', () => resolve(new Error('no answer in time')), { once: true });

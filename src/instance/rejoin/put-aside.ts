@@ -1,11 +1,11 @@
-/** Saves what only this server has, and reports it. */
+/** Saves and reports WAL that exists only on this server. */
 import { type Fork } from '../../core/replication/timelines';
 import { type Using } from '../performer';
 import { readOwnWal, walSource } from './compare';
 import { keepDivergedWal } from './kept-wal';
 import { noteLossless } from './lossless';
 
-/** Returns when all of it is durable; nothing may be overwritten before. */
+/** The data directory must not be overwritten until this returns and the saved WAL is durable. */
 export async function putAside(
   performer: Using<'environment' | 'postgres' | 'state'>,
   fork: Fork,
@@ -25,7 +25,9 @@ export async function putAside(
   else state.set({ divergence });
 }
 
-/** A standby has its WAL from the primary of the term before; a former primary wrote it itself. */
+/**
+ * The term of the diverged WAL: a former primary's own term, or the previous term for a standby.
+ */
 function termOf({ postgres, state }: Using<'postgres' | 'state'>): number {
   const { assignment, marks } = state.values;
   const before = (assignment?.term ?? 1) - 1;

@@ -1,6 +1,6 @@
 /**
- * The last rung: a new copy of the upstream, made beside the present data directory. That one is
- * kept until the new one has been seen streaming.
+ * The last resort for rejoining: clones the upstream next to the current data directory, which is
+ * kept until the new copy is streaming.
  */
 import { sizeOfUpstream } from '../../adapters/postgres/upstream-check';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -20,19 +20,19 @@ import { type Standing } from './ladder';
 import { putAside } from './put-aside';
 import { requireRoom } from './disk-space';
 
-/** Makes a directory that is filled the volume's data directory. */
+/** Installs the populated staging directory as the volume's data directory. */
 export type Commit = (systemIdentifier: string) => Promise<void>;
 
 export interface Copying {
   readonly from: Upstream;
-  /** Why the server's present copy is given up; absent when there is none. */
+  /** Why the current data directory is being replaced. Absent if there is none. */
   readonly because?: string;
   readonly commit: Commit;
 }
 
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 
-/** What is written, and the WAL, while the copy is made. */
+/** Allowance for data and WAL written during the clone. */
 const GROWTH = 1.1;
 
 export async function reclone(
@@ -43,7 +43,7 @@ export async function reclone(
 ): Promise<void> {
   const { environment, state } = performer;
   const { dataVolume } = environment;
-  // Nothing is stopped for a copy that has no room.
+  // Check the disk space first, so that the server is not stopped for a clone that cannot fit.
   if (requestId !== undefined) await requireRoomToReclone(performer, upstream);
   if (!state.values.marks.isHalfRewound) {
     const standing = await standingOf(performer, { upstream, requestId }, signal);
@@ -64,7 +64,7 @@ export async function reclone(
   state.set({ marks: await readMarks(dataVolume), rejoin: null });
 }
 
-/** null: it cannot be said, and the person who has asked for the copy gives the data up all the same. */
+/** Returns null if the comparison fails for a user-requested reclone, which proceeds regardless. */
 async function standingOf(
   performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, requestId }: { readonly upstream: Upstream; readonly requestId?: string | undefined },
@@ -82,12 +82,15 @@ async function standingOf(
   }
 }
 
-/** It does not run, and what it says of its end cannot be read: no reason to keep it. */
+/** Unreadable control data on a stopped server does not prevent a reclone. */
 function unlessEnded(error: unknown): void {
   if (!(error instanceof OperatingError) || error.code !== 'ControlDataUnreadable') throw error;
 }
 
-/** A re-clone that never streamed is worth nothing; one that was promoted may hold the last copy. */
+/**
+ * An earlier reclone that never streamed is disposable, but one that was promoted may hold the only
+ * copy of its data.
+ */
 async function refuseSecondOldCopy({
   environment,
   state,

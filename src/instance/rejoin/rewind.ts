@@ -1,4 +1,4 @@
-/** The second rung: taking the data directory back to where the upstream went its own way. */
+/** The second rejoin method: rewinds the data directory to the timeline fork with pg_rewind. */
 import { join } from 'node:path';
 import { writeDurably, readText } from '../../adapters/postgres/durable-files';
 import { recoverAlone, RewindFailed, rewindDirectory } from '../../adapters/postgres/rewind';
@@ -25,14 +25,14 @@ import { putAside } from './put-aside';
 import { rejoinOf } from './ladder';
 import { directoryBytes, requireRoom } from './disk-space';
 
-/** Before 16 pg_rewind reads a source's timeline from its last checkpoint. */
+/** Before PostgreSQL 16, pg_rewind reads the source's timeline from its last checkpoint. */
 const SEES_PROMOTION_SINCE = 16;
-/** Failures that another attempt would only repeat; all others are of the network or the machine. */
+/** Permanent failures. All others are attributed to the network or the machine, and are retried. */
 const DEFINITE: readonly string[] = ['RewindFailed', 'RecoveryFailed'];
 
 /**
- * Rewinds, or finds that there is nothing to rewind. From the mark in the volume on it is never
- * broken off from here: a mark that is found later means that this data directory is lost.
+ * Rewinds the data directory if it has diverged. Once the marker is written, the rewind is never
+ * aborted, because a leftover marker means that the data directory is unusable.
  */
 export async function rewind(
   performer: Using<
@@ -46,7 +46,7 @@ export async function rewind(
   const what = `rewinding to ${upstream.server}`;
   state.set({ busy: `${what}: ${because}` });
   try {
-    // Looked at again: this may have waited for long, and the upstream have been replaced.
+    // Compare again, because the upstream may have been replaced while this action was waiting.
     const standing = await standingTo(performer, upstream, null, signal);
     state.set({ rejoin: { ...rejoinOf(state.values.rejoin, upstream), standing } });
     if (standing.kind !== 'diverged') return;
@@ -56,7 +56,7 @@ export async function rewind(
     if (machine.majorVersion < SEES_PROMOTION_SINCE) {
       await awaitCheckpoint(upstream, secrets.replication);
     }
-    // It makes the links, and not what they lead to.
+    // pg_rewind creates the tablespace symlinks, but not their target directories.
     const locations = await tablespacesOfUpstream(upstream, secrets.replication);
     await provideLocations(directory, locations);
     signal.throwIfAborted();
@@ -97,14 +97,14 @@ async function rewindMarked(
     if (error instanceof RewindFailed && !error.isHalfDone) await unmarkRewinding(dataVolume);
     throw error;
   }
-  // The source's files have come with its data: its name, its role, its upstream.
+  // pg_rewind also copied the source's configuration, including its name, role and upstream.
   await restore();
   await writeUpstream(directory, upstream, machine);
   await writeStandbySignal(directory);
   await unmarkRewinding(dataVolume);
 }
 
-/** Remembers the generated files; answers how to write them again. */
+/** Reads the generated files and returns a function that restores them. */
 async function keepOwnFiles(directory: string): Promise<() => Promise<void>> {
   const files = await Promise.all(
     OWN_FILES.map(async (name) => ({
@@ -117,7 +117,7 @@ async function keepOwnFiles(directory: string): Promise<() => Promise<void>> {
   };
 }
 
-/** A crashed server does not know where its WAL ends before it has replayed it. */
+/** Runs crash recovery if needed, because the end of WAL is unknown until it has been replayed. */
 async function stopInOrder({
   environment,
   postgres,
@@ -131,7 +131,7 @@ async function stopInOrder({
   await recoverAlone(directory, environment.binDirectory);
 }
 
-/** Files of WAL are copied whole, relations only where they differ, or as far as they are new. */
+/** pg_rewind copies WAL files in full, but only the changed or new parts of relations. */
 async function requireRoomToRewind(
   { environment, secrets }: Using<'environment' | 'secrets'>,
   upstream: Upstream,

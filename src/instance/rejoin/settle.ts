@@ -1,9 +1,9 @@
-/** The end of a way back: the server streams. */
+/** Completes a rejoin once the server is streaming. */
 import { type Action } from '../next-action/action';
 import { type Using } from '../performer';
 import { readMarks, removeOldCopy } from '../volume/volume';
 
-/** Forgets what went wrong on the way, and removes the copy that a re-clone has replaced. */
+/** Clears the rejoin state and deletes the copy that a reclone replaced. */
 export async function settle(
   { environment, state }: Using<'environment' | 'state'>,
   _: Extract<Action, { kind: 'settle' }>,

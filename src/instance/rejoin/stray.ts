@@ -1,6 +1,6 @@
 /**
- * WAL of a standby that its upstream has never written. Two servers on one timeline have the same
- * bytes in the same place: their positions alone do not show it.
+ * Detects stray WAL, which a standby has but its upstream never wrote. Servers on one timeline must
+ * have identical bytes at each LSN, and comparing positions alone cannot verify that.
  */
 import {
   clearFrom,
@@ -25,14 +25,14 @@ export interface Followed {
   readonly seen: UpstreamSeen;
 }
 
-/** A standby's own. */
+/** A standby's local WAL and timeline history. */
 export interface StandbyWal extends Lineage {
   readonly wal: WalDirectory;
 }
 
 /**
- * Where the WAL that was replayed just before a position parts from the upstream's; null when it does
- * not, or when the upstream has nothing there to compare it with.
+ * Returns where the WAL page replayed just before `lsn` first differs from the upstream's. Null if
+ * it matches or the upstream has no WAL to compare.
  */
 export async function strayBefore(
   lsn: Lsn,
@@ -43,7 +43,7 @@ export async function strayBefore(
   return page === null ? null : await strayOn(page, lsn, own, followed);
 }
 
-/** The same of one page, as it was when it was replayed. */
+/** Like `strayBefore`, given the page as it was when it was replayed. */
 export async function strayOn(
   page: WalPart,
   lsn: Lsn,
@@ -55,16 +55,17 @@ export async function strayOn(
   const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
   const theirs = await sameOf(page, { wal, ...lineage }, followed);
   const parting = theirs === null ? null : partingOf({ startLsn, bytes }, theirs);
-  // Beyond the upstream's end nothing contradicts it: then the upstream may have lost something.
+  // A difference past the upstream's end of WAL is not stray, because the upstream may have lost
+  // WAL.
   return parting !== null && theirs !== null && compareLsn(parting, theirs.endLsn) < 0
     ? parting
     : null;
 }
 
 /**
- * Clears what lies behind the upstream's WAL on the last page of a stopped standby: it has received
- * none of it, and would replay it. Returns the position from which on it was cleared; what was replayed
- * already, up to `replayedLsn`, stays.
+ * Zeroes the part of a stopped standby's last WAL page that differs from the upstream's. The
+ * standby never received those bytes, but would replay them. WAL before `replayedLsn` is never
+ * changed. Returns the first cleared LSN, or null.
  */
 export async function clearTail(
   replayedLsn: Lsn | null,
@@ -76,7 +77,8 @@ export async function clearTail(
   if (page === null) return null;
   const startLsn = positionOf(page, wal);
   const theirs = await sameOf(page, own, followed);
-  // A page that the upstream has not begun is no left-over: `AheadOfUpstream` is for a person.
+  // A page that the upstream has not reached is not a leftover. The user must resolve
+  // `AheadOfUpstream`.
   if (theirs === null || compareLsn(theirs.endLsn, startLsn) <= 0) return null;
   const parting = partingOf({ startLsn, bytes: page.bytes }, theirs);
   if (parting === null) return null;
@@ -86,12 +88,14 @@ export async function clearTail(
   return parting;
 }
 
-/** A look at an upstream that is a primary. */
+/** Queries the upstream, which must be a primary. */
 export async function lookAt(upstream: Upstream, password: string): Promise<Followed> {
   return { upstream, password, seen: await lookAtUpstream(upstream, password) };
 }
 
-/** What the upstream has in the place of a page; null when it has nothing there, or never was there. */
+/**
+ * Reads the upstream's version of a page. Null if it lacks the page or was never on that timeline.
+ */
 async function sameOf(
   page: WalPart,
   { wal, timeline, history }: StandbyWal,
