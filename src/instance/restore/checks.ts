@@ -1,4 +1,4 @@
-/** Whether what was restored is worth something: every table can be read, and the user's queries say so. */
+/** Validates a restored copy by reading every table and running the user's queries. */
 import { type LocalAddress, LocalConnection } from '../../adapters/postgres/local-connection';
 import { runClient, type ClientOptions } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -6,11 +6,11 @@ import { messageOf } from '../../core/errors';
 import { quoteName } from '../../adapters/postgres/sql';
 import { DATABASES, HAS_AMCHECK, TABLES } from './recovery-sql';
 
-/** A query of the user's, and what it must say. */
+/** A user-defined query and its expected output. */
 export interface QueryCheck {
   readonly name: string;
   readonly database: string;
-  /** It is not the superuser: what the query calls may be anybody's. */
+  /** Not the superuser, because the query may call functions written by any user. */
   readonly role: string;
   readonly query: string;
   /** As `psql --no-align --tuples-only` prints it. */
@@ -20,7 +20,7 @@ export interface QueryCheck {
 export interface CheckResult {
   readonly name: string;
   readonly isGood: boolean;
-  /** What was looked at, or what is wrong. */
+  /** A summary of what was checked, or the error. */
   readonly detail: string;
 }
 
@@ -34,8 +34,8 @@ const QUERY_MAX_MS = 10 * 60_000;
 const TROUBLES_SHOWN_MAX = 5;
 
 /**
- * pg_amcheck looks at every page of every table and index, and needs an extension, which it may
- * install: nobody will miss it. Where there is none every table is read from its first row to its last.
+ * Checks all tables and indexes with pg_amcheck, whose extension can safely be installed in a
+ * disposable copy. If it is unavailable, reads every table in full instead.
  */
 export async function checkTables(
   server: CheckedServer,
@@ -55,8 +55,8 @@ export async function checkTables(
 }
 
 /**
- * In the session that the role would have in psql; it may read everything. psql takes a text that begins with
- * a backslash for a command of its own, which could run any program: this one begins with a space.
+ * Runs the query in psql as the given role, with read access to all data. A space is prepended,
+ * because psql treats a leading backslash as a meta-command, which could run arbitrary programs.
  */
 export async function checkQuery(
   server: CheckedServer,
@@ -79,11 +79,12 @@ export async function checkQuery(
   }
 }
 
-/** It is a copy: nobody else has these rights there. */
+/** These privileges apply only to the disposable copy. */
 async function admit(server: CheckedServer, role: string): Promise<void> {
   const name = quoteName(role);
   await ask(server, 'postgres', `grant pg_read_all_data to ${name}`);
-  // A trigger may refuse every login; before PostgreSQL 17 there is none.
+  // A login event trigger could reject the connection. The setting does not exist before PostgreSQL
+  // 17.
   await ask(server, 'postgres', `alter role ${name} set event_triggers = off`).catch(
     () => undefined,
   );
@@ -104,7 +105,7 @@ async function runAmcheck(
   }
 }
 
-/** All of it, and not only up to the first table that cannot be read. */
+/** Continues after an unreadable table, so that all failures are found. */
 async function readTables(
   server: CheckedServer,
   database: string,

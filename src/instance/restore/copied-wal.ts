@@ -1,17 +1,20 @@
-/** The WAL that a copy replays beside the server that has written it: without the server's directories. */
+/**
+ * Removes tablespace locations from the WAL that a copy replays, so that the copy does not use the
+ * original server's directories.
+ */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { forgetLocations } from '../../adapters/postgres/tablespace-records';
 import { addPlaces } from '../../adapters/postgres/tablespaces';
 
 const SEGMENT = /^[0-9A-F]{24}$/;
-/** Where a page says at which position of the WAL it is, and the first one how long its segment is. */
+/** Header offsets of a page's WAL address and, on the first page, of the segment size. */
 const ADDRESS_AT = 8;
 const SEGMENT_BYTES_AT = 32;
 
 export class CopiedWal {
   readonly #dataDirectory: string;
-  /** What a segment leaves unfinished, by the position at which the next one begins. */
+  /** The incomplete record at the end of each segment, by the start LSN of the next segment. */
   readonly #unfinished = new Map<bigint, Buffer>();
   #last: Promise<unknown> = Promise.resolve();
 
@@ -19,13 +22,13 @@ export class CopiedWal {
     this.#dataDirectory = dataDirectory;
   }
 
-  /** What came with the backup. */
+  /** Processes the segments that came with the backup. */
   async prepareAll(): Promise<void> {
     const folder = join(this.#dataDirectory, 'pg_wal');
     for (const name of (await readdir(folder)).toSorted()) await this.prepare(join(folder, name));
   }
 
-  /** Before PostgreSQL reads it. What is no segment stays as it is. */
+  /** Rewrites a segment before PostgreSQL reads it. Other files are left unchanged. */
   async prepare(path: string, name = path.slice(path.lastIndexOf('/') + 1)): Promise<void> {
     if (!SEGMENT.test(name)) return;
     const mine = this.#last.then(async () => await this.#prepare(path));

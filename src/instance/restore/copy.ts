@@ -1,6 +1,6 @@
 /**
- * A copy of the database as it was: made of a backup and WAL on the archive volume, in a folder of
- * which nothing is left afterwards, whatever happens.
+ * Builds a temporary point-in-time copy of the database from a backup and WAL, in a scratch folder
+ * on the archive volume that is always removed afterwards.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,9 +17,11 @@ import { openScratch, type Scratch } from './scratch';
 import { type ThrowawayOptions } from './throwaway';
 
 export interface CopyPlace {
-  /** Where the archive volume is mounted: there is room, and the server's own disk is left alone. */
+  /**
+   * Mount point of the archive volume. Using its space keeps the copy off the server's data volume.
+   */
   readonly volume: string;
-  /** Short: sockets lie in it. */
+  /** Must be a short path, because it holds Unix sockets. */
   readonly runDirectory: string;
   readonly walCommand: string;
   readonly binDirectory: string;
@@ -27,11 +29,11 @@ export interface CopyPlace {
   readonly log: Log;
 }
 
-/** What a recovery on the copy needs. */
+/** The inputs for recovering the copy. */
 export interface Copy {
   readonly options: ThrowawayOptions;
   readonly restoreCommand: string;
-  /** Fills the data directory. */
+  /** Unpacks the backup into the data directory. */
   readonly materialise: (signal: AbortSignal, say: (words: string) => void) => Promise<void>;
 }
 
@@ -44,10 +46,10 @@ interface CopyOrder {
 
 const NAME = 'copy';
 
-/** Everything in here is rubbish when the instance manager starts. */
+/** This folder is emptied when the instance manager starts. */
 export const scratchFolder = (volume: string): string => join(volume, 'scratch');
 
-/** Lends a place for a copy of this backup, with a source of WAL for it. */
+/** Runs `work` with a scratch folder and a WAL source for restoring the backup. */
 export async function withCopy<T>(
   place: CopyPlace,
   { plan, lease, shouldVerify }: CopyOrder,
@@ -92,7 +94,7 @@ export async function withCopy<T>(
   }
 }
 
-/** Increments are unpacked in it before they are put together. */
+/** Creates the folder in which incremental backups are extracted before they are combined. */
 async function unpackingFolder({ folder }: Scratch): Promise<string> {
   const path = join(folder, 'unpacked');
   await mkdir(path, { mode: 0o700 });

@@ -1,6 +1,7 @@
 /**
- * A restore in place on one server's data volume: see `core/restore/in-place.ts` for what is in it
- * when. PostgreSQL must not run. Each function may be called again after it was cut short anywhere.
+ * File operations for an in-place restore on one data volume. See `core/restore/in-place.ts` for
+ * the volume's contents in each phase. PostgreSQL must be stopped. Every function can be repeated
+ * after an interruption at any point.
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,17 +26,17 @@ import { toTheEnd } from '../../core/restore/target';
 import { RESTORE_FILE } from '../../core/postgres/settings';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
-/** The longest way has eight. */
+/** The longest valid sequence has eight steps. */
 const STEPS_MAX = 20;
 
-/** null: the volume is not being restored, and nothing is set aside. */
+/** Returns null if no restore is in progress and no data is set aside. */
 export async function readRestoreNote(volume: string): Promise<RestoreNote | null> {
   const text = await readText(join(volume, RESTORE_NAMES.note));
   if (text === null) return null;
   return withoutVersion(JSON.parse(text) as RestoreNote, `${RESTORE_NAMES.note} cannot be used`);
 }
 
-/** Goes on with what was cut short; to be called before anything else is done with the volume. */
+/** Completes interrupted steps. Call before any other use of the volume. */
 export async function settleRestore(volume: string): Promise<RestoreNote | null> {
   for (let steps = 0; steps < STEPS_MAX; steps += 1) {
     const note = await readRestoreNote(volume);
@@ -47,9 +48,8 @@ export async function settleRestore(volume: string): Promise<RestoreNote | null>
 }
 
 /**
- * Puts the filled directory `pgdata.new`, which is prepared for recovery, in the place of the present
- * one. The first time the present one is set aside; from then on that one
- * stays the way back, however many points are tried.
+ * Replaces the data directory with `pgdata.new`, which must be prepared for recovery. The first
+ * call sets the original aside, and it stays available for rollback however many targets are tried.
  */
 export async function restoreInPlace(
   volume: string,
@@ -63,29 +63,34 @@ export async function restoreInPlace(
   return await settleRestore(volume);
 }
 
-/** The point was in none of the WAL, and all of it comes before the point. */
+/**
+ * Retargets recovery to the end of WAL, after all WAL turned out to precede the original target.
+ */
 export async function replayToTheEnd(volume: string, note: RestoreNote): Promise<void> {
   await writeNote(volume, { ...note, target: toTheEnd(note.target), isBehindAll: false });
 }
 
-/** Everything is as it was before the restore. */
+/** Rolls the volume back to its state before the restore. */
 export async function goBack(volume: string): Promise<void> {
   await enter(volume, 'going back');
 }
 
-/** The way back is given up: what was set aside is removed. */
+/** Makes the restore final by deleting the original data. */
 export async function acceptRestore(volume: string): Promise<void> {
   await enter(volume, 'accepting');
 }
 
-/** Has the server in this directory recover at its next start (manual: "Recovery Target"). */
+/** Configures targeted recovery for the next start (manual: "Recovery Target"). */
 export async function prepareRecovery(dataDirectory: string, settings: string): Promise<void> {
   await rm(join(dataDirectory, 'standby.signal'), { force: true });
   await writeDurably(join(dataDirectory, RESTORE_FILE), settings);
   await writeDurably(join(dataDirectory, RECOVERY_SIGNAL), '');
 }
 
-/** From its next start on it is a server like any other, and at last when nothing is prepared in it. */
+/**
+ * Removes the restore settings, so that the next start is a normal one. While prepared transactions
+ * exist, keeps the limits that PostgreSQL needs in order to start with them.
+ */
 export async function forgetTarget(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, RESTORE_FILE);
   const text = await readText(path);
@@ -99,14 +104,14 @@ export async function forgetTarget(dataDirectory: string): Promise<void> {
 
 /** A file in `pg_wal` that no archive has yet. */
 export interface UnarchivedWal {
-  /** The name for the archive: a segment that was never full is `….partial`. */
+  /** The name under which to archive the file. An incomplete segment gets the suffix `.partial`. */
   readonly name: string;
   readonly path: string;
 }
 
 /**
- * What only this data directory has, oldest first: to be archived before the directory is set aside,
- * or no later restore could come past it.
+ * Lists the unarchived WAL, oldest first. It must be archived before the directory is set aside, or
+ * later restores could not replay past it.
  */
 export async function unarchivedWal(dataDirectory: string): Promise<readonly UnarchivedWal[]> {
   const wal = join(dataDirectory, 'pg_wal');
@@ -118,7 +123,7 @@ export async function unarchivedWal(dataDirectory: string): Promise<readonly Una
     .filter((name) => files.includes(name));
   const known = statuses.map((name) => name.replace(/\.(ready|done)$/, '')).filter(isSegment);
   const newest = known.toSorted().at(-1) ?? '';
-  // Behind the one in use are old ones under new names: their content says nothing.
+  // The files after the open segment are recycled segments with stale content.
   const last = files.filter((name) => isSegment(name) && name > newest).toSorted()[0];
   return [
     ...ready.toSorted().map((name) => ({ name, path: join(wal, name) })),
@@ -157,7 +162,10 @@ async function take(volume: string, step: RestoreStep, note: RestoreNote | null)
   }
 }
 
-/** What an earlier version has set aside shares its tablespaces with the copy: they stay where they are. */
+/**
+ * Data set aside by an older pgswarm shares its tablespaces with the copy, so those must not be
+ * moved.
+ */
 async function gatherOwnTablespaces(volume: string): Promise<void> {
   const shared = await linkedTablespaces(join(volume, RESTORE_NAMES.before));
   if (shared.length === 0) await gatherTablespaces(join(volume, RESTORE_NAMES.data));

@@ -1,4 +1,4 @@
-/** The point that recovery is told, for the point that a person has asked for. */
+/** Translates the user's recovery target into the one that is passed to PostgreSQL. */
 import { type Choice, type RestoreRequest } from '../../core/archive/choose-backup';
 import { type BaseBackup } from '../../core/archive/backups';
 import { describeRange } from '../../core/archive/inventory';
@@ -12,14 +12,14 @@ export type Placed =
   | {
       readonly kind: 'placed';
       readonly request: RestoreRequest;
-      /** What is different from what was asked for; null: nothing. */
+      /** How the result differs from the request, or null if it does not. */
       readonly caveat: string | null;
       readonly isBehindAll?: true;
     }
   | { readonly kind: 'refused'; readonly because: string };
 
 interface Place {
-  /** Of the request as it is. */
+  /** The backup and WAL chosen for the unmodified request. */
   readonly choice: Extract<Choice, { kind: 'chosen' }>;
   readonly segmentBytes: number;
   readonly records: WalReader;
@@ -37,7 +37,7 @@ export async function placeStop(request: RestoreRequest, place: Place): Promise<
     const because = `${describeTarget(target)} is in the future: here it is ${now}`;
     return { kind: 'refused', because };
   }
-  // Where a transaction or a restore point is nobody knows: it may be before the newest backup.
+  // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
   const backups = [choice.backup, ...choice.older];
   for (const [index, backup] of backups.entries()) {
     const stretch = stretchOf(backup, backups[index - 1] ?? null, place);
@@ -50,7 +50,7 @@ export async function placeStop(request: RestoreRequest, place: Place): Promise<
   return behindAll(request, place);
 }
 
-/** Behind a backup; an older one is looked at up to the end of the next. */
+/** The WAL range to search: from the end of a backup to the end of the next newer one, if any. */
 function stretchOf(
   { stopLsn: fromLsn }: BaseBackup,
   next: BaseBackup | null,
@@ -82,7 +82,7 @@ function justBefore(
   return { kind: 'placed', request: { ...request, target }, caveat };
 }
 
-/** There is nothing in the WAL behind the point. */
+/** Handles a target for which the WAL contains no stopping point. */
 function behindAll(request: RestoreRequest, place: Place): Placed {
   const { target } = request;
   const { choice, segmentBytes, completeUntilMs } = place;

@@ -1,4 +1,7 @@
-/** How a target is reached from what this server has: or why it cannot be, before anything is done. */
+/**
+ * Plans how to reach a recovery target, or explains why it is unreachable, before anything is
+ * changed.
+ */
 import { baseBackupsOf } from '../../core/archive/backups';
 import {
   chooseBackup,
@@ -23,25 +26,28 @@ import { type WalReader } from './wal-records';
 
 export interface RestorePlan {
   /**
-   * Ids of the backups to begin with, in this order: where nobody has looked into the WAL, an older one
-   * is tried when recovery ended before a transaction or a restore point.
+   * IDs of the backups to try, in order. If the WAL was not searched beforehand, an older backup is
+   * tried when recovery does not find the target transaction or restore point.
    */
   readonly backups: readonly string[];
-  /** On a timeline by its number: see `newestLineage`. It may be another point than was asked for. */
+  /**
+   * The target with a numeric timeline (see `newestLineage`). It may differ from the requested
+   * point.
+   */
   readonly target: RestoreTarget & { readonly timeline: number };
-  /** What recovery may read. */
+  /** The WAL that recovery may read. */
   readonly wal: RecoveryWal;
-  /** Up to here there is WAL, perhaps with holes; what is lacking, recovery takes for the end. */
+  /** The end of the available WAL. There may be earlier gaps, which recovery treats as the end. */
   readonly walEndsAtLsn: Lsn | null;
   /** As in `ReplayRange`. */
   readonly openEndLsn: Lsn | null;
   /** How far replay can get from the first backup. */
   readonly reachableLsn: Lsn;
-  /** What whoever asked for it should know of the point; null: nothing. */
+  /** A warning about the target for the user, or null. */
   readonly caveat: string | null;
   /**
-   * Nothing was seen behind the point. PostgreSQL has the last word, for it would stop there: only when
-   * it has not met the point either, it replays to the end.
+   * The search found no record after the target. PostgreSQL is still given the target, and replays
+   * to the end of WAL only if it does not find the target either.
    */
   readonly isBehindAll: boolean;
 }
@@ -49,15 +55,16 @@ export interface RestorePlan {
 export interface RestoreSources {
   readonly archive: { contents(): Promise<Omit<EvidencedArchive, 'backups'> | null> };
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
-  /** Absent: nobody looks into the WAL beforehand. */
+  /** If absent, the WAL is not searched for the target beforehand. */
   readonly records?: WalReader;
-  /** Whatever was committed until then is in the archive, or will be; null: nobody knows. */
+  /** All commits up to this time are archived or will be. Null if unknown. */
   readonly completeUntilMs?: number | null;
 }
 
 /**
- * Throws `TargetUnreachable` when no backup leads there, `TargetNotReached` when it is not in the WAL;
- * with what can be reached instead. Throws `WalMissing` if replaying all WAL would omit later commits.
+ * Throws `TargetUnreachable` if no backup can reach the target, and `TargetNotReached` if the
+ * target is not in the WAL. Both describe the reachable range. Throws `WalMissing` if replaying all
+ * WAL would omit later commits.
  */
 export async function planRestore(
   request: RestoreRequest,

@@ -1,4 +1,6 @@
-/** The newest WAL, which is in a segment that is still in use: what is wanted back is often of the last minutes. */
+/**
+ * Forces the open segment into the archive, because recovery targets are often only minutes old.
+ */
 import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { SWITCH_WAL, type SwitchRow } from '../../adapters/postgres/sql';
@@ -12,15 +14,15 @@ import { type Archive } from '../archive/archive';
 export interface PresentOptions {
   readonly archive: Pick<Archive, 'untilArchived' | 'database'>;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
-  /** Whom this server follows as a standby; null when unknown. */
+  /** This standby's upstream, or null if unknown. */
   readonly upstream: () => Upstream | null;
-  /** Of the replication role. */
+  /** The replication role's password. */
   readonly password: () => string;
   readonly log: Log;
 }
 
 const QUERY_MAX_MS = 2000;
-/** A segment that was just closed is archived by then, or its archive does not work. */
+/** A working archiver stores a closed segment within this time. */
 const ARCHIVED_MAX_MS = 20_000;
 
 export class Present {
@@ -31,9 +33,9 @@ export class Present {
   }
 
   /**
-   * Has the primary close its segment, and returns when it is in this server's archive: whatever was
-   * committed until the moment that it returns can be restored. Without success it returns null, and
-   * the archive leads as far as it does.
+   * Switches the primary to a new segment and waits until the old one is in the local archive.
+   * Returns the time up to which all commits can be restored. On failure, returns null, and a
+   * restore is limited to the WAL already archived.
    */
   async archive(): Promise<number | null> {
     const { archive, log } = this.#options;

@@ -1,4 +1,4 @@
-/** A copy that is brought to a point and kept there, for people to look at. */
+/** Runs a preview: a copy that is recovered to a target and kept running for users to query. */
 import { type TrialOutcome } from '../../core/restore/trial';
 import { type Copy } from './copy';
 import { Throwaway, type RecoveryOrder, type ThrowawayAccess } from './throwaway';
@@ -10,13 +10,13 @@ export interface PreviewOptions {
   readonly recovery: RecoveryOrder;
   readonly access: ThrowawayAccess;
   readonly say: (words: string) => void;
-  /** It can be looked at. */
+  /** Called when the preview accepts connections. */
   readonly onReady: (words: string, outcome: TrialOutcome) => void;
 }
 
 /**
- * Returns when the point cannot be reached, or its PostgreSQL has ended by itself: kept it is until it
- * is called off. Leaves nothing.
+ * Runs the preview until `signal` is aborted. Returns earlier if the target is unreachable or the
+ * preview's server exits. Always removes the copy.
  */
 export async function runPreview(
   options: PreviewOptions,

@@ -1,4 +1,4 @@
-/** What a recovery, and what it has brought back, is asked. */
+/** Queries for monitoring a recovery and inspecting the restored data. */
 
 /** After a promotion the position stays that of the last record that was replayed. */
 export const OBSERVE_RECOVERY = `
@@ -29,7 +29,10 @@ export const DATABASES = `
 select datname as database, pg_database_size(oid)::text as bytes
   from pg_database where datallowconn and datconnlimit <> -2 order by datname`;
 
-/** Those whose `DROP DATABASE` was cut short (catalog/pg_database.h, `DATCONNLIMIT_INVALID_DB`). */
+/**
+ * Databases left by an interrupted `DROP DATABASE` (catalog/pg_database.h,
+ * `DATCONNLIMIT_INVALID_DB`).
+ */
 export const INVALID_DATABASES = `
 select datname as database from pg_database where datconnlimit = -2 order by 1`;
 
@@ -37,8 +40,8 @@ export const HAS_AMCHECK = `
 select exists (select from pg_available_extensions where name = 'amcheck') as is_available`;
 
 /**
- * Everything that holds rows of its own: of a partitioned table the partitions, and the catalogs,
- * too. What is unlogged is empty after every recovery, and a foreign table is elsewhere.
+ * All relations that store rows, including partitions and system catalogs. Excludes unlogged
+ * tables, which are empty after recovery, and foreign tables.
  */
 export const TABLES = `
 select c.oid::regclass::text as name

@@ -1,6 +1,6 @@
 /**
- * The copy off site as the source of a restore on a copy, as if every archive was lost: what is needed of it is
- * fetched into the scratch folder first, and thrown away at the end.
+ * Uses the off-site store as the source of a drill or preview, as if all local archives were lost.
+ * The required files are downloaded to the scratch folder and deleted afterwards.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,14 +18,14 @@ import { refused, SourceArchive } from './source-archive';
 
 export interface RemoteSourceOptions extends Omit<RemotePlace, 'spec'> {
   readonly cluster: string;
-  /** Where there is room: the archive volume. */
+  /** The archive volume, which provides the disk space for the download. */
   readonly room: string;
   readonly archive: Pick<Archive, 'database'>;
   readonly log: Log;
 }
 
 interface Using {
-  /** undefined: the spec has none any more. */
+  /** Undefined if the spec no longer has an off-site destination. */
   readonly spec: RemoteSpec | undefined;
   /** The position that the download must reach; null if there is no such requirement. */
   readonly primary: WalEnd | null;
@@ -33,7 +33,7 @@ interface Using {
   readonly onProgress: (words: string) => void;
 }
 
-/** Lends the archive that was fetched; nothing of it is left afterwards. */
+/** Downloads the archive, runs `work` on it, and deletes it. */
 export async function withRemoteSource<T>(
   { target, backup }: Pick<TrialOrder, 'target' | 'backup'>,
   options: RemoteSourceOptions,

@@ -1,4 +1,4 @@
-/** The actions of a restore in place. Each may have been cut short anywhere before. */
+/** The actions of an in-place restore. Each can be repeated after an interruption at any point. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -32,7 +32,7 @@ const MISSED = /recovery ended before configured recovery target was reached/;
 /** Writes the settings of the present assignment into a directory that is not in use yet. */
 export type Configure = (directory: string) => Promise<void>;
 
-/** Brings a copy of a backup into the place of the data, ready to be replayed up to the point. */
+/** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
 export async function restoreCopy(
   performer: Using<
     'archive' | 'backups' | 'environment' | 'machine' | 'postgres' | 'restoring' | 'state'
@@ -51,8 +51,8 @@ export async function restoreCopy(
     }
     const plan = await restoring.plan(order);
     const backup = plan.backups[0] ?? '';
-    // It is looked at as a primary: paused before its end, it would hold the locks of whatever was
-    // under way at the point, on a table that is about to be dropped above all.
+    // Promote the copy for inspection. A paused recovery would hold the locks of transactions in
+    // progress at the target, notably on a table that is about to be dropped.
     const target = { ...plan.target, action: 'promote' } as const;
     const catalogue = await backups.catalogue();
     const { chain, release } = await catalogue.leaseChain(backup);
@@ -63,7 +63,7 @@ export async function restoreCopy(
       });
       await configure(directory);
       await writeSync(directory, null);
-      // Whatever the copy has followed: it follows nobody.
+      // Clear any upstream that the backup was configured with.
       await writeDurably(join(directory, UPSTREAM_FILE), '');
       const settings = await settingsOfCopy(performer, directory, target);
       await prepareRecovery(directory, settings);
@@ -94,7 +94,7 @@ async function settingsOfCopy(
   return renderRestore({ target, machine, parameters: settingsOf(state).parameters, limits });
 }
 
-/** The data from before takes its place again. */
+/** Reinstates the original data directory. */
 export async function leaveRestored(
   performer: Using<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
@@ -104,7 +104,10 @@ export async function leaveRestored(
   await postgres.inspect();
 }
 
-/** Out of everybody's reach: it needs no lease. Returns when it is a primary, or has ended. */
+/**
+ * Starts the copy isolated from clients, so it needs no lease. Returns once it is promoted, and
+ * throws if the server exits.
+ */
 export async function startRestored(
   performer: Using<'environment' | 'machine' | 'postgres' | 'state'>,
   { id }: Pick<Extract<Action, { kind: 'start-restored' }>, 'id'>,
@@ -114,7 +117,8 @@ export async function startRestored(
   const { environment, postgres, state } = performer;
   const note = await readRestoreNote(environment.dataVolume);
   if (note !== null) {
-    // The WAL may have come to higher limits than the backup had: replay goes on where it was.
+    // Replay may have reached higher parameter limits than the backup had. Raise them so that it
+    // can resume.
     const directory = dataDirectory(environment.dataVolume);
     await writeDurably(
       join(directory, RESTORE_FILE),
@@ -145,7 +149,10 @@ export async function startRestored(
   throw new OperatingError('transient', 'RecoveryEnded', message);
 }
 
-/** From its next start on the copy is a server like any other; its timeline exists from now on. */
+/**
+ * Archives the copy's new timeline and removes the restore settings, so that it next starts as a
+ * normal server.
+ */
 export async function openRestored({
   archive,
   environment,
@@ -153,7 +160,7 @@ export async function openRestored({
   const directory = dataDirectory(environment.dataVolume);
   const { checkpointLsn, timeline } = await readControlData(directory, environment.binDirectory);
   const segmentBytes = archive.database?.segmentBytes ?? 0;
-  // Behind the segment in use are old ones under new names.
+  // The files after the open segment are recycled segments.
   const inUse = nameOfSegment(
     { timeline, number: segmentAt(checkpointLsn, segmentBytes) },
     segmentBytes,
@@ -166,7 +173,7 @@ export async function openRestored({
   await forgetTarget(directory);
 }
 
-/** The copy is the data now, and what was set aside is removed. */
+/** Accepts the restored copy and deletes the original data. */
 export async function keepRestored({
   archive,
   environment,
@@ -177,7 +184,10 @@ export async function keepRestored({
   state.set({ marks: await readMarks(environment.dataVolume) });
 }
 
-/** Without it no later restore could come past the end of what is set aside now. */
+/**
+ * Archives the remaining WAL, so that a later restore can reach the end of the data being set
+ * aside.
+ */
 async function archiveTheRest({
   environment,
   archive,

@@ -1,6 +1,6 @@
 /**
- * A restore test: a backup is restored into a throwaway, looked at and thrown away. It shows that
- * the backup is one, and how long it would take to get the data back.
+ * A restore drill restores a backup into a temporary server, checks it and deletes it. This proves
+ * that the backup is usable and measures the recovery time.
  */
 import { explainFailure } from '../../adapters/postgres/failures';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -18,7 +18,7 @@ export interface DrillOrder extends RecoveryOrder {
 }
 
 export interface DrillOptions extends ThrowawayOptions {
-  /** Makes a data directory of the backup, ready for recovery, at this path; durable it need not be. */
+  /** Unpacks the backup at this path, ready for recovery. It need not be synced. */
   readonly materialise: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
 }
 
@@ -26,19 +26,19 @@ export interface DrillReport {
   /** ISO 8601. */
   readonly startedAt: string;
   readonly backup: string;
-  /** In words. */
+  /** Human-readable description of the recovery target. */
   readonly target: string;
   /** null when nothing was recovered. */
   readonly restoredTo: RestoredTo | null;
-  /** Of the data directory, before anything was replayed. */
+  /** Size of the data directory before replay. */
   readonly bytes: number;
   readonly durations: RestoreDurations;
   readonly checks: readonly CheckResult[];
-  /** null: the data can be had back. */
+  /** Null if the drill succeeded. */
   readonly problem: RecoveryProblem | null;
 }
 
-/** Leaves nothing, whatever happens. A drill that is called off has no report: it throws. */
+/** Always removes the copy. An aborted drill throws instead of returning a report. */
 export async function runDrill(
   order: DrillOrder,
   options: DrillOptions,
@@ -57,7 +57,7 @@ export async function runDrill(
   return drill.report;
 }
 
-/** What is known so far. */
+/** Runs the steps of a drill and accumulates its report. */
 class Drill {
   readonly #order: DrillOrder;
   #report: DrillReport;
@@ -80,7 +80,7 @@ class Drill {
     return this.#report;
   }
 
-  /** What went wrong first is what counts. */
+  /** Keeps only the first problem. */
   fail(problem: RecoveryProblem | null): void {
     this.#report = { ...this.#report, problem: this.#report.problem ?? problem };
   }
@@ -102,7 +102,7 @@ class Drill {
     });
   }
 
-  /** A server that may write can be given the extension that the check of its tables needs. */
+  /** Always promotes, because installing the amcheck extension requires a writable server. */
   #recoveryOrder(): RecoveryOrder {
     return { ...this.#order, target: { ...this.#order.target, action: 'promote' } };
   }

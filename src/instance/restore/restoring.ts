@@ -1,6 +1,6 @@
 /**
- * What an instance says of a restore in place: whether a point can be reached, before anything is
- * touched, and how far the copy is that has taken the place of its data.
+ * Reports on an in-place restore: whether the target is reachable, before anything is changed, and
+ * then the recovery progress of the restored copy.
  */
 import { join } from 'node:path';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
@@ -28,7 +28,7 @@ import { type Worker } from '../workers/worker';
 
 export interface RestoringOptions {
   readonly archive: Pick<Archive, 'contents' | 'bring' | 'askedLsn'>;
-  /** A place for WAL that is looked into: folders of no value at any time. */
+  /** A scratch directory for the segments that are searched. */
   readonly scratch: string;
   readonly binDirectory: string;
   readonly present: Pick<Present, 'archive'>;
@@ -36,9 +36,9 @@ export interface RestoringOptions {
   /** The data volume. */
   readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
-  /** Id of the restore whose copy is in the place of the data; null without one. */
+  /** ID of the restore whose copy has replaced the data directory, or null. */
   readonly restored: () => string | null;
-  /** Id of the one whose point was in none of the WAL. */
+  /** ID of a restore that reached the end of WAL before its target. */
   readonly missed: () => string | null;
   readonly onChange: () => void;
 }
@@ -54,7 +54,9 @@ export class Restoring implements Worker {
   #asked: string | null = null;
   #prospect: RestoreProspect | null = null;
   #progress: RestoreProgress | null = null;
-  /** Where a point is does not change any more: it is looked for once, while there is a primary. */
+  /**
+   * A target's position never changes, so it is searched for only once, while a primary is running.
+   */
   #found: { readonly id: string; readonly plan: RestorePlan } | null = null;
 
   constructor(options: RestoringOptions) {
@@ -80,7 +82,7 @@ export class Restoring implements Worker {
     void this.#look(order);
   }
 
-  /** Throws what keeps the point from being reached. */
+  /** Throws if the target is unreachable. */
   async plan({ id, target, backup }: RestoreWish): Promise<RestorePlan> {
     const { archive, backups, volume, scratch, binDirectory } = this.#options;
     for (const name of [RESTORE_NAMES.data, RESTORE_NAMES.before]) {
@@ -92,14 +94,14 @@ export class Restoring implements Worker {
       const request = { target: found.target, backup: found.backups[0] ?? backup };
       return { ...(await planRestore(request, { archive, catalogue })), caveat: found.caveat };
     }
-    // What is not archived yet will be, before the data is set aside.
+    // Any remaining WAL is archived before the data directory is set aside.
     const completeUntilMs = Date.now();
     const plan = await lookingIntoWal(
       { archive, scratch, binDirectory },
       async (records) =>
         await planRestore({ target, backup }, { archive, catalogue, records, completeUntilMs }),
     );
-    // Behind the end of the WAL there will be more.
+    // Do not cache a plan that depends on the end of WAL, which is still advancing.
     if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) this.#found = { id, plan };
     return plan;
   }
@@ -107,11 +109,11 @@ export class Restoring implements Worker {
   async #look(order: RestoreWish): Promise<void> {
     const { id } = order;
     try {
-      // A copy has no archive, and what it has written is of no interest.
+      // A restored copy does not archive, and its own WAL is irrelevant.
       if (this.#options.restored() === null) await this.#options.present.archive();
       const { backups, target, caveat } = await this.plan(order).catch(async (error: unknown) => {
         if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
-        // The newest backup may be a peer's, and on its way here.
+        // The required backup may still have to be copied from a peer.
         for (let looks = 0; looks < 2; looks += 1) await this.#options.backups.lookAfter();
         return await this.plan(order);
       });
@@ -125,7 +127,7 @@ export class Restoring implements Worker {
     this.#options.onChange();
   }
 
-  /** Before PostgreSQL is stopped anywhere: the copy takes its place beside the data. */
+  /** Checks, before any server is stopped, that the copy fits next to the current data. */
   async #requireRoom(backup: string): Promise<void> {
     const catalogue = await this.#options.backups.catalogue();
     const { chain, release } = await catalogue.leaseChain(backup);
@@ -141,7 +143,7 @@ export class Restoring implements Worker {
     }
   }
 
-  /** Before a person accepts it. */
+  /** Warnings that the user should see before accepting the restore. */
   async #remark(): Promise<string> {
     const { volume, postgres } = this.#options;
     const caveat = (await readRestoreNote(volume))?.caveat ?? null;

@@ -1,6 +1,6 @@
 /**
- * Copies that are thrown away. Each has a folder of its own below one that holds nothing else, so
- * that after a crash everything in there is rubbish, whatever state it is in.
+ * Manages temporary copies. Each has its own folder under a dedicated parent, so everything under
+ * that parent can be deleted after a crash.
  */
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';
@@ -13,11 +13,11 @@ const DATA = 'pgdata';
 
 export interface Scratch {
   readonly folder: string;
-  /** To be filled with the copy; not there yet. */
+  /** The path for the copy. The directory does not exist yet. */
   readonly dataDirectory: string;
 }
 
-/** A new place for a copy; an older one of this name is thrown away first. */
+/** Creates an empty scratch folder, replacing any existing one of the same name. */
 export async function openScratch(parent: string, name: string): Promise<Scratch> {
   const folder = join(parent, name);
   await removeScratch({ folder, dataDirectory: join(folder, DATA) });
@@ -25,13 +25,13 @@ export async function openScratch(parent: string, name: string): Promise<Scratch
   return { folder, dataDirectory: join(folder, DATA) };
 }
 
-/** Ends whatever runs in it, and removes it. */
+/** Kills any processes that use the copy, and deletes it. */
 export async function removeScratch({ folder, dataDirectory }: Scratch): Promise<void> {
   await killProcessesIn(dataDirectory);
   await rm(folder, { recursive: true, force: true });
 }
 
-/** At the start of the instance manager: nothing in there is wanted any more. */
+/** Deletes all copies. Called when the instance manager starts. */
 export async function clearScratch(parent: string): Promise<void> {
   for (const name of await readdir(parent).catch(ifMissing([]))) {
     const folder = join(parent, name);
@@ -40,8 +40,9 @@ export async function clearScratch(parent: string): Promise<void> {
 }
 
 /**
- * A copy may point at where the original keeps its files: a PostgreSQL on it would write there, and
- * at its start it follows `tablespace_map`, too (manual: "Backing Up the Data Directory").
+ * Rejects a copy that refers to files outside itself, because PostgreSQL could overwrite the
+ * original server's files. Checks symlinks and `tablespace_map`, which is applied at startup
+ * (manual: "Backing Up the Data Directory").
  */
 export async function refuseForeignFiles(dataDirectory: string): Promise<void> {
   const own = await realpath(dataDirectory);

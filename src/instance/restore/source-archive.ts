@@ -1,6 +1,6 @@
 /**
- * Another cluster's archive, mounted beside the own one. Its own server may be at work in it, so
- * nothing of it is ever changed: it is mounted read only, and not even tidied here.
+ * Reads another cluster's archive. Its server may still be using it, so it is mounted read-only and
+ * never modified or cleaned up.
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -43,7 +43,7 @@ import { BackupCatalogue, type BrokenBackup } from '../backup/catalogue';
 export interface SourceOptions {
   /** Where the volume is mounted. */
   readonly directory: string;
-  /** A directory on the data volume, of no value at any time. */
+  /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
   readonly log: Log;
 }
@@ -60,10 +60,13 @@ export class SourceArchive {
   readonly #store: ArchiveStore;
   readonly #spoolDirectory: string;
   #histories: Histories = {};
-  /** Of each database the segment in use: its server may have gone on since, or have ended there. */
+  /**
+   * Partial copies of open segments. The source server may have written more since, or stopped
+   * there.
+   */
   #begun: readonly BegunSegment[] = [];
 
-  /** The one database in the volume that can be restored; throws when there is none, or a choice. */
+  /** Finds the restorable database system on the volume. Throws unless there is exactly one. */
   static async find(order: RestoreOrder, options: SourceOptions): Promise<SourceArchive> {
     const names = await readdir(options.directory).catch((error: unknown) => {
       if (errnoOf(error) !== 'ENOENT') throw refused(order, 'SourceUnreadable', messageOf(error));
@@ -107,7 +110,7 @@ export class SourceArchive {
     });
   }
 
-  /** All WAL that there is, at this moment. */
+  /** Lists the available WAL. */
   async contents(): Promise<Omit<EvidencedArchive, 'backups'>> {
     const segmentBytes = SEGMENT_BYTES_DEFAULT;
     await this.#store.open();
@@ -145,7 +148,7 @@ export class SourceArchive {
     ];
   }
 
-  /** Writes a file to a path; false when it is not there. */
+  /** Extracts a file to `path`. Returns false if it is not in the archive. */
   async bring(file: WalFile, path: string): Promise<boolean> {
     if (await this.#store.get(file, path)) return true;
     const begun = this.#begun.find((each) => renderWalFile(each.file) === renderWalFile(file));
@@ -154,7 +157,7 @@ export class SourceArchive {
     return true;
   }
 
-  /** For a recovery on a copy, as `Archive.recoverySource`. */
+  /** Like `Archive.recoverySource`, but without peers. */
   async recoverySource(
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
   ): Promise<RecoverySource> {
@@ -162,7 +165,9 @@ export class SourceArchive {
     return await openRecoverySource({ ...options, store: this.#readable, fetchFromPeer });
   }
 
-  /** Answers a restore_command at a socket while `work` goes on; what leads elsewhere is not handed out. */
+  /**
+   * Serves restore_command on a socket while `work` runs. Segments outside `segments` are withheld.
+   */
   async serving<T>({ socket, segments, prepare }: Serving, work: () => Promise<T>): Promise<T> {
     const restorer = new Restorer({
       store: this.#readable,

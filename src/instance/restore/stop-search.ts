@@ -1,6 +1,7 @@
 /**
- * Where a recovery will stop, found in the WAL itself before anything is touched: a point that is not
- * in it is refused in time, a quiet moment is recognised, and the data is looked at for being whole.
+ * Searches the WAL for the point at which recovery will stop, before anything is changed. This
+ * rejects a missing target early, recognizes a target with no later commits, and checks that the
+ * data is intact at that point.
  */
 import { segmentAt, segmentStart } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
@@ -9,27 +10,30 @@ import { MARKING, type Marking, type WalMark } from '../../core/restore/wal-mark
 import { commitsBetween, judgeStop, type Stop } from '../../core/restore/whole';
 import { type WalReader, type WalWay } from './wal-records';
 
-/** Where it can stop: behind the end of a backup, as far as there is no hole. */
+/** The range in which recovery can stop, from the end of a backup to the first gap. */
 export interface Stretch extends WalWay {
   readonly fromLsn: Lsn;
   /** Number of the last segment. */
   readonly last: number;
 }
 
-/** Somebody has destroyed something before the commit at which replay would stop. */
+/** An operation that had destroyed data but not yet committed at the stopping point. */
 export interface HalfDone {
   readonly what: string;
   readonly beforeLsn: Lsn;
-  /** What was committed in between, and will not be there. */
+  /** The number of commits that are lost by stopping at `beforeLsn` instead. */
   readonly commits: number;
 }
 
-/** Read at once: enough for a program to be worth its start, little enough for any disk. */
+/** Segments per batch: enough to amortize starting pg_waldump, without needing much disk space. */
 const AT_ONCE = 8;
-/** A destruction takes a checkpoint: no more than so many segments are written in that time. */
+/**
+ * How many segments to search backward. A destructive operation lasts about one checkpoint, during
+ * which no more than this is assumed to be written.
+ */
 const BACK_MAX = 256;
 
-/** null: all of the WAL comes before it. */
+/** Returns null if the WAL contains no stopping point for the target. */
 export async function findStop(
   records: WalReader,
   stretch: Stretch,
@@ -62,7 +66,9 @@ export async function findStop(
   }
 }
 
-/** What was half done at a stop; null: the data is whole there. */
+/**
+ * Finds a destructive operation in progress at `stop`. Returns null if the data is intact there.
+ */
 export async function findHalfDone(
   records: WalReader,
   way: WalWay,
@@ -78,7 +84,7 @@ export async function findHalfDone(
     for (;;) {
       const verdict = judgeStop(marks, stopBefore(found) ?? stop);
       if (verdict.kind === 'half done') {
-        // Before it there may have been another one.
+        // Another such operation may be in progress at the earlier stopping point.
         found = verdict;
         continue;
       }
@@ -104,8 +110,8 @@ function withCommits(
 }
 
 /**
- * Times rise along the WAL, but for the moments between a commit's time and its record: the segment is
- * found by halving, the record by reading on from there.
+ * Commit times increase with the LSN, apart from the short delay between taking a timestamp and
+ * writing its record. Finds the segment by binary search, then scans forward for the record.
  */
 async function findTime(
   records: WalReader,
@@ -140,7 +146,7 @@ async function firstEnd(
   return null;
 }
 
-/** Behind a switch the rest of a segment is empty: the next record is in the next one. */
+/** Continues into later segments, because the rest of a segment is empty after a WAL switch. */
 async function firstFrom(
   records: WalReader,
   { last, ...way }: Stretch,
@@ -184,7 +190,7 @@ const isBeyond =
   (mark: WalMark): boolean =>
     mark.kind === 'end' && compareTimes(mark.at, time) >= (isExclusive ? 0 : 1);
 
-/** Both in UTC; one of them may have fewer digits. */
+/** Compares UTC timestamps, which may have different fractional precision. */
 function compareTimes(a: string, b: string): number {
   const [one = '', other = ''] = [a, b].map((time) => {
     const [seconds = '', fraction = ''] = time.replace('Z', '').split('.');

@@ -1,7 +1,7 @@
 /**
- * A PostgreSQL on a copy that is thrown away: it replays WAL up to a point and can then be looked at,
- * by nobody but the instance manager. It has no network, no archive to write to, no upstream, and
- * ends with the manager: the guard sees to that, in whatever way the manager goes.
+ * A temporary PostgreSQL server that recovers a copy to a target. It does not archive, has no
+ * upstream, and listens on the network only if `access` is set. The guard kills it when the
+ * instance manager exits for any reason.
  */
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -41,11 +41,11 @@ import { refuseForeignFiles, removeScratch, type Scratch } from './scratch';
 export interface ThrowawayOptions {
   /** Holds a complete copy, ready for recovery. */
   readonly scratch: Scratch;
-  /** Made, and removed again; a socket's path may have 107 bytes. */
+  /** Created and removed by this class. A socket path is limited to 107 bytes. */
   readonly socketDirectory: string;
   readonly binDirectory: string;
   readonly log: Log;
-  /** For people to look at it over the network; absent: nobody but the instance manager can. */
+  /** Allows users to connect over the network. If absent, only the instance manager can connect. */
   readonly access?: ThrowawayAccess;
 }
 
@@ -58,11 +58,11 @@ export interface ThrowawayAccess {
 export interface RecoveryOrder {
   readonly target: RestoreTarget;
   readonly restoreCommand: string;
-  /** What the data needs to be read; anything else is the original's affair. */
+  /** Parameters required to read the data. The original server's other settings are not used. */
   readonly parameters?: Readonly<Record<string, string>>;
-  /** It is not thrown away when all is well, see `keep`. */
+  /** Whether the data directory will be kept after a successful recovery. See `keep`. */
   readonly isKept?: boolean;
-  /** Up to here the archive has WAL, perhaps with holes; null: not known. */
+  /** The end of the archived WAL, which may contain gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
   /** As in `ReplayRange`. */
   readonly openEndLsn?: Lsn | null;
@@ -75,25 +75,25 @@ export interface RecoveryProgress {
   readonly lsn: Lsn;
   /** ISO 8601: end of the last transaction that was replayed. */
   readonly at: string | null;
-  /** Since replay began. */
+  /** Average rate since replay began. */
   readonly bytesPerSecond: number;
 }
 
-/** No other program listens in the directory: any will do. */
+/** Any port works, because the socket directory is private. */
 const PORT = 5432;
 const POLL_MS = 100;
 const QUERY_MAX_MS = 10_000;
 const STOP_MAX_MS = 3000;
-/** The shutdown checkpoint writes whatever was replayed into the buffers. */
+/** Long, because the shutdown checkpoint must write all buffers that replay has dirtied. */
 const ORDERLY_STOP_MAX_MS = 10 * 60_000;
-/** What was logged before the server answered may still be on its way, or wait for its DETAIL. */
+/** Wait for log lines that are still in transit or are being held for their DETAIL line. */
 const LOG_SETTLES_MS = 50;
 /** Five settings can be too low, and each may have been raised more than once while the WAL was written. */
 const STARTS_MAX = 20;
 const NOWHERE: RestoredTo = { lsn: null, at: null, timeline: null };
-/** What makes a start something else, or belongs to the original. */
+/** Files that would change the startup mode or that belong to the original server. */
 const STALE_FILES: readonly string[] = ['standby.signal', 'postmaster.pid', 'postmaster.opts'];
-/** Read last, it would win over the generated file. */
+/** Emptied, because it is read last and would override the generated file. */
 const AUTO_FILE = 'postgresql.auto.conf';
 
 export class Throwaway {
@@ -115,8 +115,8 @@ export class Throwaway {
   }
 
   /**
-   * Replays up to the target. Returns when recovery has ended, well or not; the server runs then
-   * unless `end` says otherwise. Throws when it could not even be tried, or is called off.
+   * Replays up to the target, and returns when recovery has succeeded or failed. `end` shows
+   * whether the server is still running. Throws if recovery could not be attempted or was aborted.
    */
   async recover(asked: RecoveryOrder, signal: AbortSignal): Promise<Recovery> {
     let order = asked;
@@ -136,13 +136,13 @@ export class Throwaway {
       const isAtEnd = isMissed && order.isBehindAll === true;
       if (!(isTooLow || isAtEnd) || starts === STARTS_MAX) return recovery;
       if (isAtEnd) order = { ...order, target: toTheEnd(order.target), isBehindAll: false };
-      // They were raised later than the backup was made; replay goes on where it was.
+      // These parameters were raised after the backup was taken. Replay resumes where it stopped.
       minimums = raise(minimums, seen.log.tooLow);
       await this.stop();
     }
   }
 
-  /** Until it has ended by itself; throws when it is called off before. */
+  /** Waits for the server to exit. Throws if `signal` is aborted first. */
   async ended(signal: AbortSignal): Promise<void> {
     const postmaster = this.#postmaster;
     while (postmaster !== null && !(await postmaster.exitsWithin(POLL_MS))) {
@@ -150,7 +150,9 @@ export class Throwaway {
     }
   }
 
-  /** At once: nothing of it has to be kept. Returns when no process of it is left. */
+  /**
+   * Uses an immediate shutdown, because the data is disposable. Waits for all processes to exit.
+   */
   async stop(): Promise<void> {
     this.connection.close();
     const postmaster = this.#postmaster;
@@ -160,7 +162,9 @@ export class Throwaway {
     if (!(await postmaster.exitsWithin(STOP_MAX_MS))) await postmaster.kill();
   }
 
-  /** Stops it in order, after a promotion: what is left can be a server's data, once it is synced. */
+  /**
+   * Shuts down cleanly after a promotion. Once synced, the directory can serve as a server's data.
+   */
   async keep(): Promise<void> {
     const { scratch, socketDirectory, binDirectory } = this.#options;
     this.connection.close();
@@ -175,7 +179,7 @@ export class Throwaway {
     throw new OperatingError('transient', 'StopFailed', message);
   }
 
-  /** Stops it and leaves nothing. */
+  /** Stops the server and deletes its files. */
   async remove(): Promise<void> {
     const { scratch, socketDirectory } = this.#options;
     await this.stop();
@@ -231,7 +235,7 @@ export class Throwaway {
     const directory = scratch.dataDirectory;
     const postmaster = new Postmaster({ directory, binDirectory, onLog, isNice: true });
     this.#postmaster = postmaster;
-    // What waits below waits for its exit, too.
+    // Killing the postmaster is enough to abort, because every wait below also ends on its exit.
     const callOff = (): void => void postmaster.kill();
     signal.addEventListener('abort', callOff, { once: true });
     try {
@@ -265,7 +269,7 @@ export class Throwaway {
     return { end: 'exited', replayed };
   }
 
-  /** null when it does not answer: it is promoted in this moment, or ends. */
+  /** Returns null if the query fails, as it can during a promotion or shutdown. */
   async #observe(): Promise<RecoveryRow | null> {
     try {
       const query = { timeoutMs: QUERY_MAX_MS };
@@ -293,7 +297,10 @@ export class Throwaway {
     onProgress({ lsn, at, bytesPerSecond: Math.round(lagBytes(lsn, redoFromLsn) / seconds) });
   }
 
-  /** What core does not know is looked up among PostgreSQL's other words. */
+  /**
+   * Matches failures that `concludeRecovery` does not recognize against the general PostgreSQL
+   * errors.
+   */
   #conclude(seen: RecoverySeen): Recovery {
     const recovery = concludeRecovery(seen);
     if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;

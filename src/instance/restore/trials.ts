@@ -1,6 +1,6 @@
 /**
- * Restores on copies, beside the server and of less weight than it: the one that this server is told
- * to make. One that a restart has cut short begins again.
+ * Runs the assigned restore drill or preview on a temporary copy, at a lower priority than the
+ * server. One that is interrupted by a restart starts over.
  */
 import { type WalEnd } from '../../core/archive/behind';
 import { messageOf, OperatingError } from '../../core/errors';
@@ -44,7 +44,7 @@ interface UnderWay {
   readonly abort: AbortController;
 }
 
-/** Backups and WAL: those of this server, or what was fetched from off site. */
+/** The backups and WAL to restore from, either local or downloaded from the off-site store. */
 interface Source {
   readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource'>;
   readonly catalogue: BackupCatalogue;
@@ -57,7 +57,7 @@ interface Attempt {
   readonly copy: Copy;
 }
 
-/** WAL goes first: while the copy grows, the volume is looked at. */
+/** Interval between disk space checks, so that a growing copy cannot starve WAL archiving. */
 const ROOM_EVERY_MS = 2000;
 /** As psql prints it. */
 const TRUE = 't';
@@ -67,12 +67,12 @@ export class TrialRestores {
   #underWay: UnderWay | null = null;
   #present: Present | null = null;
   #work: TrialWork | null = null;
-  /** One after the other: they have the same place. */
+  /** Serializes the restores, because they share one scratch folder. */
   #last: Promise<void>;
 
   constructor(options: TrialRestoresOptions) {
     this.#options = options;
-    // What an earlier process has left; no start waits for it.
+    // Delete the leftovers of an earlier process in the background, without delaying startup.
     this.#last = clearScratch(scratchFolder(options.volume)).catch((error: unknown) => {
       options.log.warn('A copy could not be thrown away', { error: messageOf(error) });
     });
@@ -105,7 +105,7 @@ export class TrialRestores {
     abort.abort();
   }
 
-  /** Nothing is left of it when this returns. */
+  /** Aborts the current restore and waits for its cleanup. */
   async close(): Promise<void> {
     this.giveWay('the instance manager is to end');
     await this.#last;
@@ -183,7 +183,7 @@ export class TrialRestores {
     );
   }
 
-  /** An older backup is tried when the point may lie before the newer one. */
+  /** Falls back to an older backup if the target may precede the newer one. */
   async #tryEach(
     underWay: UnderWay,
     source: Source,
@@ -277,7 +277,7 @@ export class TrialRestores {
     return (words) => this.#say(order, { state: 'running', words });
   }
 
-  /** Only of the one that is under way: what an earlier one still says is of no interest. */
+  /** Updates the reported status. Late updates from an earlier order are ignored. */
   #say({ id }: TrialOrder, said: Pick<TrialWork, 'state' | 'words'> & Partial<TrialWork>): void {
     if (this.#underWay?.order.id === id) this.#work = { id, outcome: null, ...said };
   }

@@ -1,6 +1,6 @@
 /**
- * Reads WAL before it is replayed, to know where a recovery will stop. The segments are brought from
- * the archive a few at a time, and pg_waldump prints what is asked for.
+ * Reads WAL records with pg_waldump to predict where recovery will stop. Segments are fetched from
+ * the archive a few at a time.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
@@ -19,14 +19,14 @@ import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../../core/postgres/l
 import { lsnOfRecord, parseMark, type Marking, type WalMark } from '../../core/restore/wal-marks';
 
 export interface WalRecordsOptions {
-  /** Writes a file of the archives to a path; false: it is in none of them. */
+  /** Extracts an archived file to `path`. Returns false if no archive has it. */
   readonly bring: (file: WalFile, path: string) => Promise<boolean>;
-  /** Of no value at any time; removed by `close`. */
+  /** A scratch directory, removed by `close`. */
   readonly directory: string;
   readonly binDirectory: string;
 }
 
-/** The way on which recovery goes; each number is on one timeline only. */
+/** The segments on the recovery path. Each segment number appears on only one timeline. */
 export interface WalWay {
   readonly segments: Inventory;
   readonly segmentBytes: number;
@@ -34,18 +34,18 @@ export interface WalWay {
 
 export type WalReader = Pick<WalRecords, 'marks' | 'firstFrom'>;
 
-/** Read again and again while a place is looked for. */
+/** Size of the segment cache. A search reads the same segments repeatedly. */
 const HELD_MAX = 12;
-/** A record may go on in the next segment: so much of that is read, too. */
+/** How far to read into the next segment, because a record can span the boundary. */
 const BEYOND_BYTES = 1024n ** 2n;
-/** pg_waldump reads one timeline; for reading, all segments are said to be of this one. */
+/** pg_waldump reads a single timeline, so all segments are named as if they were on this one. */
 const TIMELINE = 1;
 
-/** Lends records for a while; nothing is left of what was read. */
+/** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
 export async function lookingIntoWal<T>(
   from: {
     readonly archive: { readonly bring: WalRecordsOptions['bring'] };
-    /** A folder of its own is made in it. */
+    /** The directory in which a private folder is created. */
     readonly scratch: string;
     readonly binDirectory: string;
   },
@@ -66,14 +66,17 @@ export async function lookingIntoWal<T>(
 
 export class WalRecords {
   readonly #options: WalRecordsOptions;
-  /** Numbers of the segments that are here, the one that was used last at the end. */
+  /** Numbers of the cached segments, least recently used first. */
   #held: readonly number[] = [];
 
   constructor(options: WalRecordsOptions) {
     this.#options = options;
   }
 
-  /** The marks of these segments, in their order; behind a hole, if there is one. */
+  /**
+   * Returns the marks in a segment range, in WAL order. If the range has gaps, starts after the
+   * last.
+   */
   async marks(
     way: WalWay,
     { from, to }: { readonly from: number; readonly to: number },
@@ -99,7 +102,7 @@ export class WalRecords {
     return marks;
   }
 
-  /** Where the first record begins that is at a position or behind it; null: there is none. */
+  /** The LSN of the first record at or after `lsn`, or null if there is none. */
   async firstFrom(way: WalWay, lsn: Lsn): Promise<Lsn | null> {
     let found: Lsn | null = null;
     const segment = segmentAt(lsn, way.segmentBytes);
@@ -128,7 +131,9 @@ export class WalRecords {
     await dumpWal([...where, ...options], { binDirectory }, onLine);
   }
 
-  /** What nobody has is a hole, or the end: whoever reads sees that there is nothing. */
+  /**
+   * Fetches a segment into the cache. A missing one is not an error, and reads as the end of WAL.
+   */
   async #hold(way: WalWay, number: number): Promise<void> {
     const { segmentBytes } = way;
     const range = rangeOf(way, number);
@@ -153,7 +158,7 @@ export class WalRecords {
 const rangeOf = ({ segments }: WalWay, number: number): SegmentRange | undefined =>
   segments.find(({ from, to }) => from <= number && number <= to);
 
-/** From there on every segment is there. */
+/** The first segment number after the last gap in the range. */
 function behindHole(
   way: WalWay,
   { from, to }: { readonly from: number; readonly to: number },
