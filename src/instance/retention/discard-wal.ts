@@ -11,8 +11,9 @@ export interface Discarding {
 }
 
 /**
- * The oldest first, with the labels and partial segments among them: cut short at any point it leaves
- * no hole. How many files are gone; no history ever is.
+ * Deletes the oldest files first, including backup labels and partial segments, so that an
+ * interruption leaves no gap. Never deletes timeline history files. Returns the number of deleted
+ * files.
  */
 export async function discardWal(
   store: Pick<ArchiveStore, 'files' | 'remove'>,

@@ -1,8 +1,8 @@
 /**
- * Keeps the archive volume of this server as the rules want it. Every server judges by what is on its own
- * volume, since each alone must be able to restore the cluster. Nothing is thrown away on a verdict
- * that may be wrong: a server that is cut off, or does not follow the newest timeline, may take a way for
- * the present that the others have left.
+ * Applies the retention policy to this server's archive volume. Each server decides from its own
+ * volume, because each must be able to restore the cluster alone. A server that is partitioned or
+ * not on the latest timeline deletes nothing, because it could mistake an abandoned timeline for
+ * the current one.
  */
 import { type Log } from '../../adapters/log';
 import { type Inventory } from '../../core/archive/inventory';
@@ -22,26 +22,29 @@ import { newestLineage, type Histories } from '../../core/replication/timelines'
 import { type BackupCatalogue, type Listing } from '../backup/catalogue';
 import { type WorkerRun } from '../workers/worker';
 
-/** What the leader has said last, and what PostgreSQL is. */
+/** The latest policy from the leading operator, with PostgreSQL's state. */
 export interface Guidance {
   readonly rules: RetentionSpec;
-  /** On which PostgreSQL accepts writes, or follows the primary; null while it does neither. */
+  /**
+   * The timeline on which PostgreSQL accepts writes or follows the primary. Null if it does
+   * neither.
+   */
   readonly timeline: number | null;
-  /** So far a standby has got; null for a primary. */
+  /** A standby's replay position, or null on a primary. */
   readonly replayedLsn: Lsn | null;
-  /** The time by the leader's clock, in milliseconds of Unix; null when it does not say it. */
+  /** The leading operator's time in Unix milliseconds, or null if it did not send one. */
   readonly leaderMs: number | null;
 }
 
-/** The WAL beside the backups. */
+/** The WAL archive that shares a volume with the backups. */
 export interface WalBeside {
-  /** A person works on the archive volume: nothing is written to it or removed from it. */
+  /** True during volume maintenance by the user, when no file may be written or deleted. */
   readonly isPaused: boolean;
-  /** null while it is not known of which database it is. */
+  /** Returns null while the database system is unknown. */
   retained(): Promise<WalHere | null>;
-  /** What is below these is not brought back from peers. */
+  /** Prevents WAL below these floors from being fetched again from peers. */
   keepFrom(floors: readonly WalVerdict[]): void;
-  /** Deletes what is below them; how many files that was. */
+  /** Deletes WAL below the floors and returns the number of deleted files. */
   discard(
     here: WalHere,
     floors: readonly WalVerdict[],
@@ -54,21 +57,21 @@ export interface WalHere {
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
   readonly inventory: Inventory;
-  /** With what the peers have. */
+  /** The local inventory merged with those of the peers. */
   readonly everywhere: Inventory;
   readonly histories: Histories;
 }
 
-/** The backups that are judged. */
+/** The catalogue operations that retention needs. */
 export type JudgedCatalogue = Pick<
   BackupCatalogue,
   'systemIdentifier' | 'inUse' | 'list' | 'remove'
 >;
 
 export interface Judgement {
-  /** Whether a backup of a peer is worth the copying: it would not be thrown away here. */
+  /** Whether a peer's backup would be retained here, and is therefore worth copying. */
   readonly isWanted: (id: string) => boolean;
-  /** Why it stays, or what keeps it from going, by id. */
+  /** Why each backup is kept or deleted, by backup ID. */
   readonly words: ReadonlyMap<string, string>;
 }
 
@@ -85,7 +88,9 @@ export interface RetentionOptions {
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
 
-/** A leader that has said nothing for longer may have been replaced, and the primary with it. */
+/**
+ * After this long without a response, the leading operator and the primary may have been replaced.
+ */
 const GUIDANCE_MAX_MS = 60_000;
 
 export class Retention {
@@ -106,19 +111,19 @@ export class Retention {
     return this.#guidance !== null;
   }
 
-  /** Whether there is a rule by which anything could go. */
+  /** Whether the policy has any rule that permits deletion. */
   get hasRules(): boolean {
     return this.#guidance !== null && hasRules(this.#guidance.rules);
   }
 
-  /** By the clock that is behind: one that has jumped ahead makes no backup old. */
+  /** The earlier of the local and operator clocks, so that a forward jump cannot expire backups. */
   get #nowMs(): number {
     const { leaderMs = null, atMs = 0 } = this.#guidance ?? {};
     const nowMs = Date.now();
     return leaderMs === null ? nowMs : Math.min(nowMs, leaderMs + performance.now() - atMs);
   }
 
-  /** Throws away what may go; `offered` are backups of peers that are not here. */
+  /** Deletes expired backups and WAL. `offered` lists the backups that only peers have. */
   async apply(
     catalogue: JudgedCatalogue,
     offered: readonly BackupSummary[],
@@ -158,12 +163,12 @@ export class Retention {
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
     const wanted = backupVerdicts(all, catalogue.inUse, occasion).filter(isKept);
-    // What is about to be copied may build on what nothing here needs.
+    // A backup that is about to be copied may depend on one that is otherwise no longer needed.
     const doomed = own.filter((each) => !isKept(each) && !wanted.some(({ id }) => id === each.id));
     return { here, listing, wanted, doomed };
   }
 
-  /** Why nothing may be thrown away now; null: nothing speaks against it. */
+  /** Why deletion is currently suspended, or null if it is allowed. */
   #obstacleTo({ histories }: WalHere, { broken }: Listing): string | null {
     const { timeline = null, atMs = 0 } = this.#guidance ?? {};
     if (this.#options.wal.isPaused) return 'archiving is paused';
@@ -179,7 +184,7 @@ export class Retention {
       : `PostgreSQL is on timeline ${timeline}, but the archive leads to ${newest}`;
   }
 
-  /** Increments before what they build on. */
+  /** Deletes the newest first, so that incremental backups are removed before their parents. */
   async #remove(
     catalogue: JudgedCatalogue,
     doomed: readonly BackupVerdict[],
@@ -200,7 +205,7 @@ export class Retention {
     }
   }
 
-  /** After the backups, so that whatever a crash leaves can be restored. */
+  /** Runs after backups are deleted, so that a crash never leaves a backup without its WAL. */
   async #letGoOfWal(
     catalogue: JudgedCatalogue,
     here: WalHere,
@@ -221,7 +226,7 @@ export class Retention {
     log.info('WAL that no backup needs was thrown away', { files, because });
   }
 
-  /** Said once, while there is a rule. */
+  /** Logs each new obstacle once, and only if a retention rule is configured. */
   #note(obstacle: string | null): string | null {
     const isNew = obstacle !== null && obstacle !== this.#obstacle && this.hasRules;
     if (isNew) this.#options.log.warn('Nothing of the archive is thrown away', { obstacle });
