@@ -1,7 +1,7 @@
 /**
- * Copies a data directory in which nothing writes. Whether that is true is seen from the files: a server that
- * was frozen goes on for a moment when it is thawed, and then the copy is made again. GNU's programs do the work:
- * there are thousands of files, and clients wait.
+ * Copies an idle data directory. A frozen server may write briefly when it resumes, so the files
+ * are compared before and after, and the copy is repeated if they changed. GNU tools are used for
+ * speed, because there are thousands of files and clients are waiting.
  */
 import { existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
@@ -19,9 +19,11 @@ export interface CopyAtRestOptions {
 }
 
 const ATTEMPTS_MAX = 20;
-/** Longer than any file system's clock takes for a step: what is written later shows in the file's time. */
+/**
+ * Longer than the file system's timestamp granularity, so that any later write changes the mtime.
+ */
 const TICK_MS = 50;
-/** They belong to the processes that were there. */
+/** These files belong to the previous server's processes. */
 const LEFT_OUT = ['postmaster.pid', 'postmaster.opts'];
 const TABLESPACE = /^l .* (pg_tblspc\/\d+)$/m;
 const MEGABYTE = 1024 ** 2;
@@ -39,7 +41,7 @@ export async function copyAtRest({
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
     const before = await pictureAtRest(from, signal);
     onProgress(`copying the data, ${String(Math.round(bytesOf(before) / MEGABYTE))} MB`);
-    // Blocks are shared where the file system can (ioctl_ficlone(2)).
+    // Use reflinks if the file system supports them (ioctl_ficlone(2)).
     const copied = await run('cp', ['--archive', '--reflink=auto', `${from}/.`, to], signal).then(
       () => true,
       (error: unknown) => {
@@ -59,7 +61,7 @@ export async function copyAtRest({
   throw new OperatingError('transient', 'StillWritten', text);
 }
 
-/** Of a directory that has not changed for a tick. */
+/** Waits until the directory has been unchanged for one tick, and returns its listing. */
 async function pictureAtRest(from: string, signal: AbortSignal): Promise<string> {
   for (let last = await pictureOf(from, signal); ;) {
     await sleep(TICK_MS, undefined, { signal });
@@ -69,7 +71,9 @@ async function pictureAtRest(from: string, signal: AbortSignal): Promise<string>
   }
 }
 
-/** Throws where it could not be copied. */
+/**
+ * The total file size. Throws if the directory could not be copied, e.g. because of a tablespace.
+ */
 export const bytesIn = async (directory: string): Promise<number> =>
   bytesOf(await pictureOf(directory));
 
@@ -79,8 +83,8 @@ const bytesOf = (picture: string): number =>
     .reduce((sum, line) => sum + (line.startsWith('f ') ? Number(line.split(' ')[1]) : 0), 0);
 
 /**
- * Kind, size, time of the last write and path of everything. Each file is opened before, because an NFS client
- * asks the server for what is new only then (nfs(5), "Close-to-open cache consistency").
+ * Lists the type, size, mtime and path of every entry. Each file is opened first, because only that
+ * makes an NFS client revalidate its cache (nfs(5), "Close-to-open cache consistency").
  */
 async function pictureOf(directory: string, signal?: AbortSignal): Promise<string> {
   const script = `cd "$0" && { find . -type f -exec head --quiet --bytes=0 {} + 2> /dev/null; find . -printf '%y %s %T@ %P\\n' | sort; }`;

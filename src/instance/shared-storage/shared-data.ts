@@ -1,4 +1,4 @@
-/** What a server that stands by sees of the data on shared storage. */
+/** Reports an idle server's view of the active server's data on shared storage. */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readText } from '../../adapters/postgres/durable-files';
@@ -11,7 +11,7 @@ import { bytesIn } from './copy-at-rest';
 import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
 const LOOK_EVERY_MS = 5000;
-/** Counting the bytes of many files takes its time. */
+/** Measuring the size is slow with many files. */
 const MEASURE_EVERY_MS = 10 * 60_000;
 
 export interface SharedDataOptions {
@@ -81,7 +81,7 @@ export class SharedData implements InstancePart {
     const isMeasured = performance.now() - this.#measuredMs < MEASURE_EVERY_MS;
     if (this.#seen !== null && isMeasured) return { ...this.#seen, volumeId };
     this.#measuredMs = performance.now();
-    // Others keep files in the folder above.
+    // Use a subfolder, because other components keep files in the spool.
     const probes = join(spoolFolder(dataVolume), 'probe');
     await mkdir(probes, { recursive: true, mode: 0o700 });
     const isAble = await canClone(tag, probes).finally(() => rm(probes, { recursive: true }));
@@ -89,7 +89,7 @@ export class SharedData implements InstancePart {
     try {
       return { ...known, bytes: await bytesIn(dataDirectory(volume)) };
     } catch (error) {
-      // Files come and go while PostgreSQL runs there.
+      // Other errors are expected, because the running server creates and deletes files.
       const isRefused = error instanceof OperatingError && error.kind === 'refused';
       return { ...known, bytes: 0, ...(isRefused ? { problem: error.message } : {}) };
     }

@@ -1,4 +1,7 @@
-/** What a server does with the data on shared storage: take it over, or let another server have it. */
+/**
+ * Takes over the data on shared storage, or discards the local copy after another server has done
+ * so.
+ */
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
@@ -12,8 +15,8 @@ import { dataDirectory, discardData, openVolume, readMarks } from '../volume/vol
 import { copyAtRest } from './copy-at-rest';
 
 /**
- * The copy starts as a standby and is promoted: so it begins a timeline of its own, and nothing that the former
- * primary might still archive can be taken for this one's.
+ * The copy starts as a standby and is then promoted. That starts a new timeline, so WAL that the
+ * former primary may still archive cannot be mistaken for this server's.
  */
 export async function takeOver(
   performer: Using<'environment' | 'machine' | 'postgres' | 'state'>,
@@ -32,7 +35,7 @@ export async function takeOver(
   await fill(performer, signal, write, committing(performer, volumeId));
 }
 
-/** This server's archive has none of the WAL that the former primary has archived. */
+/** Marks archived WAL as `.ready` again, because it is only in the former primary's archive. */
 async function offerToArchive(folder: string): Promise<void> {
   for (const name of await readdir(folder)) {
     if (!name.endsWith('.done')) continue;
