@@ -1,4 +1,4 @@
-/** Looks after the room in the data volume: what is decided of it is in core/disk-space.ts. */
+/** Monitors and protects the free space on the data volume. The policy is in core/disk-space.ts. */
 import { type StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,24 +17,29 @@ export interface DiskSpaceKeeperOptions {
   /** Where the data volume is mounted. */
   readonly volume: string;
   readonly postgres: Pick<LocalPostgres, 'report' | 'reload'>;
-  /** While WAL is not archived all of it stays: bytes in a second, null when it goes or is not known. */
+  /**
+   * The rate at which unarchived WAL accumulates, in bytes per second. Null if none does or if
+   * unknown.
+   */
   readonly walPilingUp: () => number | null;
   readonly log: Log;
-  /** Called when the stage is another one. */
+  /** Called when the disk space stage changes. */
   readonly onChange: () => void;
 }
 
 const LOOK_EVERY_MS = 1000;
-/** A checkpoint's peak is no trend. */
+/** Minimum observation period, so that a checkpoint spike is not mistaken for sustained growth. */
 const GROWTH_KNOWN_AFTER_MS = 60_000;
 const RESERVE_BYTES = 64 * 1024 * 1024;
-/** Of a small volume it is this part. */
+/** Caps the reserve at this fraction of a small volume. */
 const RESERVE_SHARE = 1 / 8;
 /** Two WAL segments: with less, PostgreSQL cannot recover from a crash. */
 const NEEDED_TO_START_BYTES = 32 * 1024 * 1024;
-/** One of them: with less, it cannot even do its last CHECKPOINT. */
+/** One WAL segment: with less, PostgreSQL cannot write its shutdown checkpoint. */
 const NEEDED_TO_END_BYTES = 16 * 1024 * 1024;
-/** The reserve is made when there has been room for so long: not in the midst of a failover. */
+/**
+ * Space must be ample for this long before the reserve is written, to keep that out of a failover.
+ */
 const CALM_MS = 15_000;
 
 export class DiskSpaceKeeper implements Worker {
@@ -46,7 +51,7 @@ export class DiskSpaceKeeper implements Worker {
   readonly #options: DiskSpaceKeeperOptions;
   readonly #growth = new GrowthRate(GROWTH_KNOWN_AFTER_MS);
   #room: VolumeSpace | null = null;
-  /** What the settings file says, since this boot; null: not known. */
+  /** Whether the settings file makes transactions read-only by default. Null if unknown. */
   #isLoadRefused: boolean | null = null;
   #calmSinceMs: number | null = null;
   #hasReserve = false;
@@ -55,18 +60,19 @@ export class DiskSpaceKeeper implements Worker {
     this.#options = options;
   }
 
-  /** null until it was seen. */
+  /** Null before the first measurement. */
   report(): VolumeSpace | null {
     return this.#room;
   }
 
   /**
-   * PostgreSQL is about to be started: it finds the room that it needs, if there is a reserve, and does
-   * not begin with load that takes it at once.
+   * Call before starting PostgreSQL. Releases the reserve if the start needs the space. On a full
+   * volume, transactions default to read-only, so that clients do not consume that space
+   * immediately.
    */
   async beforeStart(): Promise<void> {
     const { volume, log } = this.#options;
-    // The data directory may be another one than before: a clone has its source's settings.
+    // The data directory may have been replaced, and a clone has its source's settings.
     this.#isLoadRefused = null;
     try {
       await this.#look();
@@ -96,7 +102,7 @@ export class DiskSpaceKeeper implements Worker {
   async #look(): Promise<void> {
     const { volume, walPilingUp, onChange } = this.#options;
     const found = await statfs(volume);
-    // Before anybody hears that the volume is full, and asks for a switchover.
+    // Free some space before reporting a full volume, because the report may trigger a switchover.
     const { blocks, bfree, bavail, bsize } = (await this.#makeWay(found))
       ? await statfs(volume)
       : found;
@@ -116,7 +122,7 @@ export class DiskSpaceKeeper implements Worker {
     onChange();
   }
 
-  /** A running PostgreSQL that has no room gets some; whether there was any to give. */
+  /** Releases half the reserve if the running server is out of space. Returns whether it did. */
   async #makeWay({ blocks, bavail, bsize }: StatsFs): Promise<boolean> {
     const { volume, postgres, log } = this.#options;
     if (postgres.report.state === 'stopped' || bavail * bsize >= NEEDED_TO_END_BYTES) return false;
@@ -126,7 +132,7 @@ export class DiskSpaceKeeper implements Worker {
     return true;
   }
 
-  /** Whether the settings had to be changed. */
+  /** Sets `default_transaction_read_only` on a full volume. Returns whether the file changed. */
   async #refuseLoad(): Promise<boolean> {
     const isRefused = this.#room?.stage === 'full';
     if (isRefused === this.#isLoadRefused) return false;
@@ -146,7 +152,7 @@ export class DiskSpaceKeeper implements Worker {
     if (this.#hasReserve || !isCalm) this.#calmSinceMs = null;
     else if (this.#calmSinceMs === null) this.#calmSinceMs = performance.now();
     else if (performance.now() - this.#calmSinceMs >= CALM_MS) {
-      // Once: where it takes no room there is no use in writing it again and again.
+      // Try only once. Rewriting is pointless on a file system that does not allocate the blocks.
       this.#hasReserve = true;
       await makeReserve(path, bytes);
       this.#options.log.info('A reserve is kept in the data volume', { bytes });

@@ -1,11 +1,14 @@
-/** By how much something grows per second, from how much there was at some moments. */
+/** Estimates a growth rate in bytes per second from samples in a sliding window. */
 
-/** Long enough for a checkpoint's peak, short enough to follow the load; and never too short to know. */
+/**
+ * Long enough to smooth checkpoint spikes, short enough to follow the load. The window is extended
+ * to at least `WINDOWS_KNOWN` times the minimum observation period.
+ */
 const WINDOW_MS = 5 * 60_000;
 const WINDOWS_KNOWN = 6;
-/** From less nothing can be said: WAL comes in whole segments. */
+/** A shorter period is not meaningful, because WAL grows in whole segments. */
 const KNOWN_AFTER_MS = 10_000;
-/** More moments say no more about the window. */
+/** Minimum interval between stored samples. More would not improve the estimate. */
 const EVERY_MS = 2_000;
 
 interface Moment {
@@ -17,7 +20,7 @@ export class GrowthRate {
   #moments: readonly Moment[] = [];
   #last: Moment | null = null;
 
-  /** From less than this nothing is concluded. */
+  /** The minimum observation period. */
   readonly #knownAfterMs: number;
   readonly #windowMs: number;
 
@@ -26,17 +29,17 @@ export class GrowthRate {
     this.#windowMs = Math.max(WINDOW_MS, WINDOWS_KNOWN * knownAfterMs);
   }
 
-  /** There have been so many bytes in all. */
+  /** Records a sample of the total size. */
   note(bytes: number, atMs: number): void {
     this.#last = { atMs, bytes };
     const newest = this.#moments.at(-1);
     if (newest !== undefined && atMs - newest.atMs < EVERY_MS) return;
-    // One before the window stays: the window is to be covered whole.
+    // Keep one sample from before the window, so that the whole window is covered.
     const covering = this.#moments.findLastIndex((each) => each.atMs <= atMs - this.#windowMs);
     this.#moments = [...this.#moments.slice(Math.max(covering, 0)), this.#last];
   }
 
-  /** Null when it is not known yet; 0 when there are fewer than before. */
+  /** Returns null if the rate is not yet known, and 0 if the size has decreased. */
   bytesPerSecond(nowMs: number): number | null {
     const [first] = this.#moments;
     if (first === undefined || this.#last === null) return null;

@@ -1,7 +1,7 @@
 /**
- * A file in the data volume that only takes room. When there is none left, one half goes to the
- * PostgreSQL that runs, which could not even end in order; what is left, to start it again.
- * Its content is random, so that it takes real blocks also where the file system compresses.
+ * A ballast file that reserves space on the data volume. When the volume fills up, one half is
+ * released so that PostgreSQL can shut down cleanly, and the rest so that it can start again. The
+ * content is random, so that it occupies blocks even on a compressing file system.
  */
 import { randomBytes } from 'node:crypto';
 import { open, rename, rm, stat, truncate } from 'node:fs/promises';
@@ -10,11 +10,11 @@ import { ifMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 
 const PIECE_BYTES = 1024 * 1024;
-/** No flood of writes beside PostgreSQL's own. */
+/** Sync regularly, to avoid a burst of writes that competes with PostgreSQL. */
 const SYNC_EVERY_PIECES = 8;
 const BLOCK_BYTES = 512;
 
-/** Whether it is there and takes the room. */
+/** Whether the file exists at full size with all its blocks allocated. */
 export async function hasReserve(path: string, bytes: number): Promise<boolean> {
   return await stat(path).then(
     ({ size, blocks }) => size === bytes && blocks * BLOCK_BYTES >= bytes,
@@ -22,7 +22,7 @@ export async function hasReserve(path: string, bytes: number): Promise<boolean> 
   );
 }
 
-/** Under its name it is whole; what a crash has left of an earlier attempt is written over. */
+/** Creates the file atomically, overwriting any temporary file left by a crash. */
 export async function makeReserve(path: string, bytes: number): Promise<void> {
   const unfinished = unfinishedReserve(path);
   const piece = randomBytes(PIECE_BYTES);
@@ -43,14 +43,14 @@ export async function makeReserve(path: string, bytes: number): Promise<void> {
   await syncDirectory(dirname(path));
 }
 
-/** Only of a whole one: the other half stays. */
+/** Halves the reserve only if it is complete, so that repeated calls preserve the other half. */
 export async function giveUpHalf(path: string, bytes: number): Promise<boolean> {
   if (!(await hasReserve(path, bytes))) return false;
   await truncate(path, Math.floor(bytes / 2));
   return true;
 }
 
-/** Whether there was anything to give up. */
+/** Deletes the reserve and returns whether it existed. */
 export async function giveUpReserve(path: string): Promise<boolean> {
   await rm(unfinishedReserve(path), { force: true });
   return await rm(path).then(() => true, ifMissing(false));

@@ -1,33 +1,34 @@
 /**
- * The data volume: what is in it, and how it is changed so that a crash at any instant leaves it in
- * a state from which the next start goes on.
+ * The layout of the data volume and the operations on it. After a crash at any point, the next
+ * start can complete or roll back the operation.
  *
- *     pgswarm.json   whose volume it is
- *     pgdata         the data directory: complete
- *     pgdata.new     being filled, or being thrown away: of no value at any time
- *     pgdata.next    a complete copy that is about to take the place of pgdata
- *     pgdata.old     what pgdata was before; kept until the new one has been seen streaming
- *     rewinding      pg_rewind is at work in pgdata, or was when it was killed
- *     stray          pgdata has replayed WAL that its upstream never wrote: from which position on
+ *     pgswarm.json   the tag, which identifies the volume's cluster and server
+ *     pgdata         the data directory, always complete
+ *     pgdata.new     staging directory that is being populated or deleted, always disposable
+ *     pgdata.next    a complete copy that is about to replace pgdata
+ *     pgdata.old     the previous pgdata, kept until the new one is streaming
+ *     rewinding      pg_rewind is running on pgdata, or was interrupted
+ *     stray          the LSN from which pgdata replayed WAL that its upstream never wrote
  *     primary-term   the last term in which this server was primary
  *     lossless-term  the same, renamed once the new primary is known to have all its commits
- *     diverged       WAL that was put aside before it would have been lost
- *     restore.json   a restore in place, with its directories: see core/restore/in-place.ts
- *     reserve        takes room, to be given up when there is none left
- *     spool          WAL from the archive on its way to PostgreSQL: of no value at any time
+ *     diverged       WAL saved before a rewind or reclone
+ *     restore.json   state of an in-place restore; see core/restore/in-place.ts for its directories
+ *     reserve        ballast file, released when the volume is full
+ *     spool          WAL fetched from the archive for PostgreSQL, always disposable
  *
- * What else there is beside a data directory of ours is the user's, tablespaces above all: see
- * adapters/postgres/tablespaces.ts for how they follow `pgdata`.
+ * Any other entry next to a managed data directory belongs to the user, notably tablespaces. See
+ * adapters/postgres/tablespaces.ts for how they move with `pgdata`.
  *
- * Filling an empty volume writes, each step durable before the next: the content of `pgdata.new`,
- * then the tag, then the name `pgdata`. The rename commits: a tag beside `pgdata.new` but without
- * `pgdata` is the trace of a filling that a crash cut short. Clearing it away removes the tag first,
- * so that a second crash leaves `pgdata.new` alone, which is cleared away just the same. A tag alone
- * can only mean that a data directory was there and is not any more: nothing is done with such a
- * volume.
+ * An empty volume is initialized in three steps, each durable before the next: populate
+ * `pgdata.new`, write the tag, and rename the directory to `pgdata`. The rename is the commit
+ * point, so a tag with `pgdata.new` but no `pgdata` indicates an interrupted initialization.
+ * Cleanup removes the tag first, so that a second crash leaves only `pgdata.new`, which is cleaned
+ * up in the same way. A tag alone therefore means that the data directory was lost, and such a
+ * volume is left untouched.
  *
- * Cloning again fills `pgdata.new` beside `pgdata`. Its new name `pgdata.next` commits; the rest
- * (pgdata → pgdata.old, mark removed, pgdata.next → pgdata) is done by whoever finds it.
+ * A reclone populates `pgdata.new` next to `pgdata`, and commits by renaming it to `pgdata.next`.
+ * After a crash, `openVolume` completes the remaining steps: rename pgdata to pgdata.old, remove
+ * the markers, and rename pgdata.next to pgdata.
  */
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -52,11 +53,17 @@ const LOSSLESS = 'lossless-term';
 const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
-/** In the data directory: the request for which it was made as a copy. It comes and goes with it. */
+/**
+ * Records the reclone request that created the data directory. Stored inside it, so that both move
+ * together.
+ */
 const MADE_FOR = 'pgswarm-reclone';
-/** Of no meaning without a data directory. */
+/** Entries that are meaningless without a data directory. */
 const NOTES: readonly string[] = [REWINDING, STRAY, TERM, LOSSLESS, DIVERGED];
-/** Our lock, what mkfs leaves behind, WAL on its way, and files whose writing was cut short. */
+/**
+ * The volume lock, lost+found, the WAL spool, the reserve, and temporary files of interrupted
+ * writes.
+ */
 const IGNORED: readonly string[] = [
   '.lock',
   'lost+found',
@@ -80,21 +87,26 @@ export interface VolumeOwner {
   readonly server: string;
 }
 
-/** What the volume says beside whose it is. */
+/** The state recorded by the volume's marker files. */
 export interface VolumeMarks {
-  /** The copy from before the last re-clone is still there. */
+  /** The data directory from before the last reclone still exists. */
   readonly hasOldCopy: boolean;
-  /** A rewind was cut short: the data directory can neither be started nor rewound again. */
+  /** A rewind was interrupted, so the data directory can be neither started nor rewound again. */
   readonly isHalfRewound: boolean;
-  /** From here on it has replayed WAL that its upstream never wrote; absent: nothing is known of it. */
+  /**
+   * The LSN from which the server replayed WAL that its upstream never wrote. Absent if none is
+   * known.
+   */
   readonly strayLsn?: Lsn;
   /** The last term in which this server was primary; null if none, or after a reclone or `markLossless`. */
   readonly primaryTerm: number | null;
   /** Its last term as primary, once the new primary is known to have all of its commits. */
   readonly losslessTerm?: number;
-  /** The request for which the data directory was cloned again; absent: for none. */
+  /** The reclone request that created the data directory, if any. */
   readonly reclonedFor?: string;
-  /** Id of the restore whose copy is in the place of the data; the data is set aside. */
+  /**
+   * ID of the restore whose copy has replaced the data directory, while the original is set aside.
+   */
   readonly restored: string | null;
 }
 
@@ -110,7 +122,10 @@ export const spoolFolder = (volume: string): string => join(volume, SPOOL);
 export const divergedFolder = (volume: string): string => join(volume, DIVERGED);
 export const dataDirectory = (volume: string): string => join(volume, DATA);
 
-/** Finishes or clears away what was cut short, then says what is there. Needs the volume's lock. */
+/**
+ * Completes or rolls back interrupted operations, and reports the contents. Requires the volume
+ * lock.
+ */
 export async function openVolume(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
   const report = await readVolume(volume, owner);
   try {
@@ -126,7 +141,7 @@ export async function openVolume(volume: string, owner: VolumeOwner): Promise<Vo
   }
 }
 
-/** What the volume holds, an unfinished filling counting as nothing. Changes nothing. */
+/** Classifies the volume without modifying it. An interrupted initialization counts as empty. */
 export async function readVolume(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
   try {
     const names = await readdir(volume);
@@ -147,7 +162,7 @@ export async function readVolume(volume: string, owner: VolumeOwner): Promise<Vo
   }
 }
 
-/** An empty directory to fill; what was there under this name was never complete. */
+/** Creates an empty staging directory. Any previous one is disposable and is deleted. */
 export async function beginFilling(volume: string): Promise<string> {
   const path = join(volume, UNFINISHED);
   await rm(path, { recursive: true, force: true });
@@ -155,7 +170,10 @@ export async function beginFilling(volume: string): Promise<string> {
   return path;
 }
 
-/** Gives the filled directory its tag and its final name; its content must be durable. */
+/**
+ * Writes the tag and renames the staging directory to `pgdata`. Its content must already be
+ * durable.
+ */
 export async function commitFilling(volume: string, tag: VolumeTag): Promise<void> {
   await syncDirectory(join(volume, UNFINISHED));
   await writeDurably(join(volume, TAG), `${JSON.stringify(withVersion(tag), null, 2)}\n`);
@@ -166,7 +184,6 @@ export async function commitFilling(volume: string, tag: VolumeTag): Promise<voi
   await placeTablespaces(join(volume, DATA));
 }
 
-/** What is written in the volume beside the data. */
 export async function readMarks(volume: string): Promise<VolumeMarks> {
   const names = await readdir(volume);
   const term = Number((await readText(join(volume, TERM))) ?? NaN);
@@ -184,7 +201,7 @@ export async function readMarks(volume: string): Promise<VolumeMarks> {
   };
 }
 
-/** What a primary has replayed is the cluster's data, whatever it was before. */
+/** Also clears the stray marker, because a primary's WAL is authoritative by definition. */
 export async function notePrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
   await remove(volume, LOSSLESS);
@@ -201,12 +218,15 @@ export async function markLossless(volume: string): Promise<void> {
   await renameDurably(volume, TERM, LOSSLESS);
 }
 
-/** No restart must forget it: the server would be taken for a standby like the others. */
+/** The marker must survive a restart, or the server would be treated as a healthy standby. */
 export async function markStray(volume: string, strayLsn: Lsn): Promise<void> {
   await writeDurably(join(volume, STRAY), `${strayLsn}\n`);
 }
 
-/** To be durable before pg_rewind begins: cut short, it leaves a directory that must not be started. */
+/**
+ * Call before running pg_rewind, which leaves a directory that must not be started if it is
+ * interrupted.
+ */
 export async function markRewinding(volume: string, because: string): Promise<void> {
   await writeDurably(join(volume, REWINDING), `${because}\n`);
 }
@@ -216,12 +236,12 @@ export async function unmarkRewinding(volume: string): Promise<void> {
 }
 
 /**
- * Puts the filled directory, whose content must be durable, in the place of the present one; with the
- * request for which it was made, so that no crash has it made twice.
+ * Replaces the data directory with the staging directory, whose content must be durable. The
+ * request ID is committed with it, so that a crash cannot cause a second reclone.
  */
 export async function commitRecloning(volume: string, madeFor: string | null): Promise<void> {
   const note = join(volume, UNFINISHED, MADE_FOR);
-  // Its source may be such a copy itself.
+  // The clone may have inherited this file from its source.
   if (madeFor === null) await rm(note, { force: true });
   else await writeDurably(note, `${madeFor}\n`);
   await syncDirectory(join(volume, UNFINISHED));
@@ -230,31 +250,32 @@ export async function commitRecloning(volume: string, madeFor: string | null): P
   await remove(volume, UNFINISHED);
 }
 
-/** Another server has the data: what is here is worth nothing any more. PostgreSQL must not run on it. */
+/** Deletes the local data after another server has taken over. PostgreSQL must be stopped. */
 export async function discardData(volume: string): Promise<void> {
   for (const name of [UNFINISHED, OLD, ...NOTES]) await remove(volume, name);
-  // From here on it is a filling that was cut short, and cleared away by whoever finds it.
+  // After this rename, a crash looks like an interrupted initialization, which `openVolume` cleans
+  // up.
   await renameDurably(volume, DATA, UNFINISHED);
   await clearUnfinished(volume);
 }
 
-/** Throws away what was filled so far. */
+/** Deletes the staging directory. */
 export async function abandonFilling(volume: string): Promise<void> {
   await remove(volume, UNFINISHED);
 }
 
-/** Removes the copy from before the last re-clone, file by file, as long as nobody calls it off. */
+/** Deletes the copy from before the last reclone, one file at a time so that it can be aborted. */
 export async function removeOldCopy(volume: string, signal: AbortSignal): Promise<void> {
   await removeTree(join(volume, OLD), signal);
   await syncDirectory(volume);
 }
 
-/** Each step may have been done before a crash. */
+/** Installs `pgdata.next`. Safe to repeat after a crash at any step. */
 async function swapIn(volume: string): Promise<void> {
   const names = await readdir(volume);
   if (names.includes(DATA)) {
     await gatherTablespaces(join(volume, DATA));
-    // With an old copy there the present one is itself a re-clone that never streamed.
+    // If an old copy exists, the current directory is itself a reclone that never streamed.
     await renameDurably(volume, DATA, names.includes(OLD) ? UNFINISHED : OLD);
   }
   await unmarkRewinding(volume);
