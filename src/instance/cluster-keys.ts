@@ -1,6 +1,6 @@
 /**
- * The keys and passwords that this server shares with the others of its cluster. While they are being changed
- * it has two sets: both are accepted, and the operators say from when on the next one is used.
+ * The keys and passwords shared by all servers of a cluster. During a key rotation there are two
+ * sets. Both are accepted, and the operator decides when to start using the new one.
  */
 import { readFile } from 'node:fs/promises';
 import { writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ export class ClusterKeys implements Secrets {
   readonly #present: Secrets;
   readonly #next: Secrets | null;
   #isNextInUse = false;
-  /** Of password files that are there already. */
+  /** Paths of existing password files to update on rotation. */
   readonly #passfiles: string[] = [];
 
   constructor(present: Secrets, next: Secrets | null) {
@@ -38,17 +38,20 @@ export class ClusterKeys implements Secrets {
     return this.#inUse.owner;
   }
 
-  /** All that are accepted, the newest first. */
+  /** All accepted control keys, newest first. */
   get controls(): readonly Buffer[] {
     return [this.#next, this.#present].filter((each) => each !== null).map((each) => each.control);
   }
 
-  /** Clients verify this server with it until the other one is gone. */
+  /**
+   * Certificates stay on the current key until the rotation ends, because clients verify against
+   * it.
+   */
   get ofCertificates(): Buffer {
     return this.#present.control;
   }
 
-  /** They have the password that is used from now on, too. */
+  /** Registers password files to be rewritten when the active password changes. */
   keepIn(...passfiles: readonly string[]): void {
     this.#passfiles.push(...passfiles);
   }
@@ -64,13 +67,13 @@ export class ClusterKeys implements Secrets {
   }
 }
 
-/** Of a password file (manual: "The Password File"). */
+/** A password file entry for the replication role (manual: "The Password File"). */
 export const passwordLine = ({ replication }: Pick<Secrets, 'replication'>): string =>
   `*:*:*:${REPLICATION_ROLE}:${replication}\n`;
 
 /**
- * In its place, and never made anew: a standby that has left its upstream has none. All passwords have
- * the same length.
+ * Overwrites the file in place and never creates it, because a standby that has detached from its
+ * upstream must not have one. No truncation is needed, since all passwords have the same length.
  */
 function rewrite(path: string, text: string): void {
   try {
@@ -80,7 +83,9 @@ function rewrite(path: string, text: string): void {
   }
 }
 
-/** The files that Swarm mounts: the control key in hexadecimal, two passwords, and what comes next. */
+/**
+ * Reads the mounted Swarm secrets: the hex control key, two passwords, and the next set, if any.
+ */
 export async function readClusterKeys(directory: string): Promise<ClusterKeys> {
   const read = async (name: string): Promise<string> => {
     const value = (await readFile(join(directory, name), 'utf8')).trim();

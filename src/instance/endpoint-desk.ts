@@ -1,6 +1,7 @@
 /**
- * What this server tells the endpoints of its cluster: whether clients may come, and for what. Before
- * PostgreSQL stops they let transactions end and hold the next ones, so that clients see a pause.
+ * Tells the cluster's endpoints whether this server accepts reads or writes. Before PostgreSQL
+ * stops, the endpoints drain open transactions and queue new ones, so that clients see only a
+ * pause.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -13,9 +14,9 @@ import { type Log } from '../adapters/log';
 import { type RouteReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
 
-/** An endpoint hears this often from a server that lives. */
+/** Long-poll timeout. An endpoint hears from a live server at least this often. */
 const ANSWER_AFTER_MS = 1000;
-/** One that has asked nothing for so long is gone. */
+/** An endpoint that has not polled for this long is considered gone. */
 const GONE_AFTER_MS = 3000;
 /** How long a stop waits for transactions. */
 const HOLD_MAX_MS = 1000;
@@ -23,7 +24,7 @@ const HOLD_MAX_MS = 1000;
 export class EndpointDesk implements EndpointsPort {
   readonly key: Keys;
   readonly #log: Log;
-  /** By endpoint: its last question. */
+  /** The most recent request of each endpoint. */
   readonly #asked = new Map<string, { readonly atMs: number; readonly isHeld: boolean }>();
   readonly #waiting = new Set<() => void>();
   #report: () => RouteReport | null = () => null;
@@ -35,7 +36,7 @@ export class EndpointDesk implements EndpointsPort {
     this.#log = log;
   }
 
-  /** What is true of the server now; null while it has not been told that there are endpoints. */
+  /** Sets the source of the routing report, which returns null until endpoints are configured. */
   include(report: () => RouteReport | null): void {
     this.#report = report;
   }
@@ -46,7 +47,7 @@ export class EndpointDesk implements EndpointsPort {
   ): Promise<EndpointAnswer> {
     const isNews = isHeld && this.#asked.get(endpoint)?.isHeld !== true;
     this.#asked.set(endpoint, { atMs: performance.now(), isHeld });
-    // Whoever stops PostgreSQL may wait for it; all others are answered only when there is something new.
+    // Wake `hold`, which may be waiting for this endpoint to drain. Other requests wake no waiters.
     if (isNews) this.#wake();
     if (known === this.#look().digest) await this.#change(signal);
     const { report, digest } = this.#look();
@@ -55,7 +56,7 @@ export class EndpointDesk implements EndpointsPort {
     throw new OperatingError('transient', 'NoEndpoint', message);
   }
 
-  /** Something may be different. */
+  /** Answers pending long polls if the report has changed. */
   changed(): void {
     const { digest } = this.#look();
     if (digest === this.#digest) return;
@@ -63,7 +64,7 @@ export class EndpointDesk implements EndpointsPort {
     this.#wake();
   }
 
-  /** Returns when no endpoint has a transaction open here, or after a bounded time. */
+  /** Runs `stop` once all endpoints have drained their transactions, or after a timeout. */
   async hold(stop: () => Promise<void>): Promise<void> {
     this.#ending += 1;
     try {
@@ -99,7 +100,7 @@ export class EndpointDesk implements EndpointsPort {
     return [...this.#asked.values()].some(({ isHeld }) => !isHeld);
   }
 
-  /** Resolves when something is different, after a while, or when nobody waits any more. */
+  /** Resolves on a change, on the long-poll timeout, or when `signal` is aborted. */
   async #change(signal: AbortSignal): Promise<void> {
     await new Promise<void>((resolve) => {
       const done = (): void => {

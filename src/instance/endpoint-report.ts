@@ -1,18 +1,18 @@
-/** Whether clients may come to this server, and for what. */
+/** Builds the report from which endpoints decide which clients to route to this server. */
 import { type RouteReport } from '../core/endpoint/route';
 import { type Assignment, type PostgresReport } from '../core/protocol';
 
 export interface SeenForEndpoints {
   readonly assignment: Assignment | null;
   readonly postgres: PostgresReport;
-  /** Nobody's writes count there. */
+  /** The server is isolated from clients, and writes to it may be discarded. */
   readonly isSecluded: boolean;
-  /** On the cluster's network; null: not known. */
+  /** Address on the cluster network, or null if unknown. */
   readonly address: string | null;
   readonly port: number;
 }
 
-/** null: nothing is known of endpoints, or of the way to here. */
+/** Returns null if no endpoint is configured or this server's address is unknown. */
 export function reportForEndpoints(seen: SeenForEndpoints): RouteReport | null {
   const { assignment, address, port } = seen;
   const endpoint = assignment?.settings.endpoint;

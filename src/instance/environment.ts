@@ -1,4 +1,4 @@
-/** What the instance manager is told by its container, read once. */
+/** The instance manager's configuration, read once from the container's environment. */
 import { OperatingError } from '../core/errors';
 import {
   INSTANCE_PORT,
@@ -16,37 +16,39 @@ export interface InstanceEnvironment {
   readonly operators: string;
   readonly operatorPort: number;
   readonly dataVolume: string;
-  /** The data volumes of all servers are folders in here, on shared storage; null: it is on the node's own. */
+  /**
+   * The shared storage directory that holds all servers' data volumes. Null for node-local storage.
+   */
   readonly sharedFolder: string | null;
   readonly archiveVolume: string;
-  /** Another cluster's archive, from which this server may be told to be restored; not always there. */
+  /** Mount point of another cluster's archive, used as a restore source. It may not exist. */
   readonly sourceVolume: string;
-  /** Where a volume that leads off site is mounted. */
+  /** Mount point of the volume for off-site copies. */
   readonly remoteVolume: string;
   /** The interval between listings of the off-site store. */
   readonly remoteListMs: number;
   /** The program that PostgreSQL runs for every WAL file. */
   readonly walCommand: string;
   readonly secretsDirectory: string;
-  /** Socket, password file: gone with the container. */
+  /** For runtime files, such as sockets, that do not outlive the container. */
   readonly runDirectory: string;
-  /** In memory: keys and passwords are kept there. */
+  /** A memory-backed directory for keys and passwords. */
   readonly memoryDirectory: string;
-  /** Empty: PostgreSQL's programs are found in PATH. */
+  /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
   readonly postgresPort: number;
-  /** Of a preview of a restore. */
+  /** The port on which a restore preview listens. */
   readonly previewPort: number;
   readonly httpPort: number;
-  /** Where peers ask for promises. */
+  /** The port for requests from peers, such as lease promises. */
   readonly peerPort: number;
-  /** Swarm's task of this container; null outside of Swarm. */
+  /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;
   /** Docker kills the container this long after SIGTERM. */
   readonly stopGraceMs: number;
-  /** A start that takes longer is reported as a problem; it is never cut short. */
+  /** A start that takes longer is logged with a warning, but never aborted. */
   readonly startTimeoutMs: number;
-  /** Why PostgreSQL must not be started on this volume, in the entrypoint's words. */
+  /** Why PostgreSQL must not be started on this volume, as reported by the entrypoint. */
   readonly volumeProblem: string | null;
 }
 

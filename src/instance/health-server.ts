@@ -1,4 +1,4 @@
-/** Health for load balancers and people, 200 or 503, and why as JSON; metrics for Prometheus. */
+/** Serves health checks (200 or 503, with the reason as JSON) and Prometheus metrics. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { once } from 'node:events';
 import { METRICS_LIMITS, METRICS_PATH, sendMetrics } from '../adapters/metrics/metrics-server';
@@ -11,14 +11,14 @@ import { type Report, type Task } from '../core/protocol';
 import { isStreaming } from './postgres/stream-failures';
 
 export interface Health {
-  /** The own report; it holds no secrets. */
+  /** This instance's report. It contains no secrets. */
   readonly report: Omit<Report, 'sequence'>;
   readonly task: Task | null;
-  /** Since the last answer of a leader; null before the first. */
+  /** Time since the leading operator last responded, or null if it never has. */
   readonly contactAgeMs: number | null;
-  /** Since the heartbeat loop last came round. */
+  /** Time since the last iteration of the heartbeat loop. */
   readonly heartAgeMs: number;
-  /** Until it may not accept writes any more; null when it needs no lease. */
+  /** Time until the lease expires, or null if no lease is required. */
   readonly leaseLeftMs: number | null;
 }
 
@@ -27,11 +27,13 @@ export interface Verdict {
   readonly reason: string;
 }
 
-/** The heartbeat loop comes round at least this often, whether it is answered or not. */
+/** A healthy heartbeat loop iterates at least this often, even without responses. */
 const HEART_AGE_MAX_MS = 15_000;
 const LAG_BYTES_PATTERN = /^\d+$/;
 
-/** The instance manager lives, and PostgreSQL runs when it should. */
+/**
+ * Checks that the instance manager is responsive and that PostgreSQL is running if it should be.
+ */
 export function judgeHealth({ report, task, heartAgeMs }: Health): Verdict {
   if (heartAgeMs > HEART_AGE_MAX_MS) return no('the heartbeat loop is stuck');
   const shouldRun = task?.kind === 'primary' || task?.kind === 'standby';
@@ -40,13 +42,13 @@ export function judgeHealth({ report, task, heartAgeMs }: Health): Verdict {
   return no(`PostgreSQL should run as ${task.kind} and is ${state}`);
 }
 
-/** Primary by its own state and by its leader's word. */
+/** Checks that the server both runs as primary and is assigned that role. */
 export function judgePrimary({ report, task }: Health): Verdict {
   if (report.postgres.state !== 'primary') return no(`PostgreSQL: ${report.postgres.state}`);
   return task?.kind === 'primary' ? yes('primary') : no('not assigned to be primary');
 }
 
-/** A streaming standby, at most `lagBytesMax` behind what it has received. */
+/** Checks that the server is a streaming standby whose replay lag is at most `lagBytesMax`. */
 export function judgeReplica({ report }: Health, lagBytesMax: number | null): Verdict {
   const { postgres } = report;
   if (postgres.state !== 'standby') return no(`PostgreSQL: ${postgres.state}`);
@@ -57,7 +59,7 @@ export function judgeReplica({ report }: Health, lagBytesMax: number | null): Ve
   return no(`${lagBytes} bytes behind, more than ${lagBytesMax}`);
 }
 
-/** Answers until it is closed. */
+/** Starts the HTTP server. The caller must close it. */
 export async function serveHealth(
   port: number,
   health: () => Health,

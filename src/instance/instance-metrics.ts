@@ -1,19 +1,19 @@
-/** What an instance manager tells Prometheus: itself as it is, and what has happened to it. */
+/** The instance manager's Prometheus metrics: current state and event counters. */
 import { type ControlPort } from '../adapters/control/client';
 import { Exposition } from '../adapters/metrics/exposition';
 import { processSource } from '../adapters/metrics/process-source';
 import { instanceEventFamilies, instanceFamilies, instanceSamples } from '../core/metrics/instance';
 import { judgeHealth, type Health } from './health-server';
 
-/** Told of what happens to PostgreSQL. */
+/** Records PostgreSQL lifecycle events. */
 export interface PostgresMeter {
   started(): void;
-  /** It has ended by itself. */
+  /** The postmaster exited unexpectedly. */
   crashed(): void;
   fenced(): void;
 }
 
-/** Told of what becomes of WAL that is to be archived. */
+/** Records the results of WAL archiving. */
 export interface ArchiveMeter {
   /** `bytes` of WAL, before compression. */
   archived(bytes: number, durationMs: number): void;
@@ -29,7 +29,7 @@ export class InstanceMetrics implements PostgresMeter, ArchiveMeter {
     this.#events = this.exposition.events(instanceEventFamilies);
   }
 
-  /** Until then there is nothing but what was counted. */
+  /** Adds the state and process metrics. Until this is called, only event metrics are exposed. */
   show(health: () => Health): void {
     this.exposition.add({
       families: instanceFamilies,
@@ -66,7 +66,7 @@ export class InstanceMetrics implements PostgresMeter, ArchiveMeter {
     this.#events.count('pgswarm_instance_archive_failures_total');
   }
 
-  /** The same line to the leader, with a watch on how long it takes to answer. */
+  /** Wraps the operator client to record heartbeat latency and failures. */
   timed(control: ControlPort): ControlPort {
     const events = this.#events;
     return {

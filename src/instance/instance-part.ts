@@ -1,19 +1,19 @@
-/** Work that goes on beside PostgreSQL, as the instance sees it. */
+/** The interface between the instance and its background components. */
 import { type Assignment, type PostgresReport, type Report } from '../core/protocol';
 import { type UploadContext } from '../core/remote/report';
 
-/** What the leader has said, and what this server knows of itself then. */
+/** A response from the leading operator, with PostgreSQL's state when it arrived. */
 export interface Told {
   readonly assignment: Assignment;
-  /** Keeps PostgreSQL waiting with its WAL for this long; null: archiving goes on. */
+  /** How long to pause WAL archiving, or null if it is not paused. */
   readonly archivePauseMs: number | null;
-  /** The leader's clock; null: it does not say. */
+  /** The leading operator's wall-clock time, or null if the response omits it. */
   readonly leaderMs: number | null;
   readonly offSite?: UploadContext | undefined;
   readonly postgres: PostgresReport;
 }
 
-/** What the parts add to the instance's report. */
+/** The report fields that the parts contribute. */
 export type PartsReport = Pick<
   Report,
   | 'dataVolume'
@@ -33,11 +33,13 @@ export type PartsReport = Pick<
   | 'shared'
 >;
 
-/** Work that goes on beside PostgreSQL: disk space, archive, backups, restores. */
+/**
+ * A component that runs alongside PostgreSQL, e.g. for disk space, archiving, backups or restores.
+ */
 export interface InstancePart {
   report(): Partial<PartsReport>;
-  /** Called with every answer of the leader's: the same is said again and again. */
+  /** Called for every operator response, even an unchanged one, so it must be idempotent. */
   follow?(told: Told): void;
-  /** The server itself needs the machine: what can wait ends at once. */
+  /** Aborts deferrable work immediately, because PostgreSQL needs the machine's resources. */
   giveWay?(because: string): void;
 }

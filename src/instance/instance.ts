@@ -1,4 +1,6 @@
-/** Ties the parts together: assignments come in, actions follow, and what is seen is reported. */
+/**
+ * The core of the instance manager: accepts assignments, runs actions and reports the local state.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createActor, waitFor } from 'xstate';
 import { type ControlAnswer } from '../adapters/control/client';
@@ -21,18 +23,22 @@ import { disobedience, isPremature, understood } from './lease/obedience';
 import { type InstanceOptions, type InstanceParts } from './ports';
 import { LeaseKeeper } from './lease/lease-keeper';
 
-/** At the end of the grace period Docker kills: the harder ways to stop must fit in before. */
+/**
+ * Time reserved for escalating a shutdown before the grace period ends and Docker sends SIGKILL.
+ */
 const ESCALATION_MS = 5000;
 const IMMEDIATE_MS = 3000;
 const FAST_MIN_MS = 1000;
-/** Observations while a change of role waits for this server, when reports are closer than this. */
+/**
+ * A shorter report interval means that a role change is waiting for this server, so poll faster.
+ */
 const URGENT_REPORT_MS = 200;
 const URGENT_POLL_MS = 5;
 
-/** A primary that is told to end waits this long for another server to take over. */
+/** How long a terminating primary waits for a switchover. */
 const HANDOVER_MAX_MS = 15_000;
 const ROOM_MOVING: readonly string[] = ['freeBytes', 'fullInMs'];
-/** What changes with every WAL file. */
+/** Report fields that change with every WAL file. */
 const ARCHIVE_MOVING: readonly string[] = [
   'last',
   'waiting',
@@ -46,7 +52,7 @@ const ARCHIVE_MOVING: readonly string[] = [
 const isRoutine = (field: string): boolean =>
   field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
 
-/** What no restore on a copy may delay. */
+/** Actions that abort a restore drill or preview, so that it cannot delay them. */
 const RIVALS: Readonly<Partial<Record<Action['kind'], string>>> = {
   promote: 'the server is to become primary',
   stop: 'the server is to be stopped',
@@ -64,7 +70,7 @@ export class Instance {
   #promisedUntilMs: number | null = null;
   #handover: NodeJS.Timeout | null = null;
   #pictured = '';
-  /** An assignment is being taken over: what follows from it is decided on when all of it is known. */
+  /** True while an assignment is being applied. Decisions are deferred until every part has it. */
   #isAccepting = false;
   #isLookDue = false;
 
@@ -104,7 +110,7 @@ export class Instance {
     this.#life = createActor(lifecycleMachine, { input: this.#lifePorts() });
   }
 
-  /** Until `terminate` has been called and PostgreSQL has stopped. */
+  /** Runs until `terminate` has been called and PostgreSQL has stopped. */
   async run(): Promise<void> {
     if (this.#state.values.volume.kind === 'tagged') await this.#inspect();
     this.#life.start();
@@ -112,7 +118,7 @@ export class Instance {
     await waitFor(this.#life, ({ status }) => status === 'done', { timeout: Infinity });
     this.#heart.stop();
     await beating;
-    // The last word, best effort: that PostgreSQL is stopped, and where its WAL ends.
+    // Send a final best-effort report with the stopped state and the end of WAL.
     await this.#heart.beat();
     this.#tenure.close();
     this.#options.control.close();
@@ -123,7 +129,7 @@ export class Instance {
     try {
       await postgres.inspect();
     } catch (error) {
-      // The life that begins tries it again, and says what is wrong.
+      // The lifecycle machine retries the inspection and reports the problem.
       this.#options.log.error('PostgreSQL’s end is not known', { error: messageOf(error) });
       return;
     }
@@ -135,8 +141,8 @@ export class Instance {
   }
 
   /**
-   * The container is to end. A primary with peers asks first to be relieved, so that a planned stop
-   * of its node costs no more than a switchover; told a second time, it stops at once.
+   * Begins shutting down. A primary with peers first requests a switchover, so that a planned node
+   * shutdown does not cause a failover. A second call stops PostgreSQL without waiting.
    */
   terminate(): void {
     if (this.#handover !== null || !this.#hasPeersToRelieveIt) {
@@ -148,7 +154,9 @@ export class Instance {
     this.#state.set({ isLeaving: true });
   }
 
-  /** A peer's question, answered and remembered in one turn of the event loop. */
+  /**
+   * Handles a peer's promise request. The promise is granted and recorded in one event loop turn.
+   */
   promise(request: PromiseRequest): PromiseAnswer {
     const { identity, log } = this.#options;
     const assignment = this.#state.values.assignment;
@@ -211,7 +219,7 @@ export class Instance {
     return reportEveryMs;
   }
 
-  /** Tells every part what the leader has said. */
+  /** Passes the operator's response to every component. */
   #spread(answer: ControlAnswer, sentAtMs: number): void {
     const { assignment, archivePauseMs, now, offSite } = answer;
     const { reportEveryMs } = assignment;
@@ -227,9 +235,10 @@ export class Instance {
   }
 
   /**
-   * Looks anew once every promise is over; none is given meanwhile. So what is reported with the id
-   * is what this server has when the old primary can count on it no more. A standby that is to leave its
-   * upstream does so as its next action, looks then, and has answered only then.
+   * Waits for all promises to expire, then observes PostgreSQL again. No new promise is granted
+   * during a roll call, so the answer reflects the state after the old primary stopped being able
+   * to rely on this server. A standby that must detach from its upstream observes and answers only
+   * after that action.
    */
   async #answerRollCall(rollCall: string | null): Promise<void> {
     const isAsked = (): boolean => this.#state.values.assignment?.rollCall === rollCall;
@@ -250,7 +259,7 @@ export class Instance {
     return promiseLeftMs(this.#promisedUntilMs, this.#bootedAtMs, ttlMs, performance.now());
   }
 
-  /** Whoever has promised the old primary to wait goes on streaming: it is still one. */
+  /** A standby keeps streaming while its promise lasts, because the old primary is still valid. */
   get #isToLeave(): boolean {
     return this.#state.values.assignment?.leaveUpstream === true && this.#promiseLeftMs === null;
   }
@@ -270,7 +279,9 @@ export class Instance {
     if (this.#isAlive) this.#life.send({ type: 'TERMINATE' });
   }
 
-  /** Something may be different: look again, and report it when it is of note. */
+  /**
+   * Re-evaluates the next action, and sends a heartbeat immediately if the change is significant.
+   */
   #changed(): void {
     this.#tenure.refresh();
     const picture = this.#noteworthy(this.#state.picture(this.#parts.postgres.announced));
@@ -285,7 +296,10 @@ export class Instance {
     if (!this.#isAccepting && this.#isAlive) this.#life.send({ type: 'LOOK' });
   }
 
-  /** Positions move all the time; they are of note only while a change of role waits for them. */
+  /**
+   * Serializes the fields whose change triggers a heartbeat. LSNs advance constantly, so they count
+   * only while a role change is waiting for them.
+   */
   #noteworthy(picture: Omit<Report, 'sequence'>): string {
     const { postgres } = picture;
     const isUrgent = (this.#state.values.assignment?.reportEveryMs ?? Infinity) < URGENT_REPORT_MS;
@@ -326,7 +340,8 @@ export class Instance {
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;
     const isPromised = this.#promisedUntilMs !== null && this.#promiseLeftMs !== null;
-    // Where no lease is needed nobody has ever asked for a promise, and a start is no obstacle.
+    // Without leases, no promise can have been lost in a restart, so a recent boot does not block
+    // promotion.
     const needsLease = this.#tenure.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
     const mayPromote = mayBegin && (isHandedOver || isFree);
@@ -377,7 +392,10 @@ export class Instance {
   }
 }
 
-/** Another pace of reports alone is no other work, nor is a spec that is new to others. */
+/**
+ * Compares assignments, ignoring the report interval and spec changes that affect only other
+ * servers.
+ */
 function isSameWork(a: Assignment, b: Assignment): boolean {
   const workOf = (assignment: Assignment): string =>
     JSON.stringify({ ...assignment, reportEveryMs: 0, generation: 0 });

@@ -1,7 +1,7 @@
 /**
- * The instance's life as a loop: look, act, look again. It has no knowledge of PostgreSQL; what is
- * to be done is decided by `nextAction` alone, from facts, so there is no state here that could
- * disagree with the server.
+ * The instance's reconciliation loop: decide, act, repeat. It knows nothing about PostgreSQL.
+ * `nextAction` makes every decision from observed facts, so no state here can diverge from the
+ * server.
  */
 import { backoffMs } from '../core/backoff';
 import { assign, fromPromise, setup } from 'xstate';
@@ -12,20 +12,20 @@ import { type Decision } from './next-action/next-action';
 
 export interface LifecyclePorts {
   decide(heldBack: readonly Action['kind'][]): Decision;
-  /** Rejects with an AbortError when `signal` struck before it was done. */
+  /** Rejects with an AbortError if `signal` is aborted before the action completes. */
   perform(action: Action, signal: AbortSignal): Promise<void>;
-  /** Breaks off what is under way and stops PostgreSQL in order, within the grace period. */
+  /** Aborts work in progress and shuts PostgreSQL down within the grace period. */
   stopForGood(): Promise<void>;
   isSuperseded(action: Action): boolean;
-  /** What keeps the task from being done; null when nothing does. */
+  /** Reports the problem that blocks the task, or null if there is none. */
   tell(problem: Problem | null): void;
   monotonicMs(): number;
 }
 
 export type LifecycleEvent =
-  /** Something is different; what, is found by looking. */
+  /** The facts may have changed. */
   | { readonly type: 'LOOK' }
-  /** The assignment is another one: what failed before may work now. */
+  /** The assignment changed, so failed actions can be retried immediately. */
   | { readonly type: 'ASSIGNED' }
   | { readonly type: 'TERMINATE' };
 
@@ -39,18 +39,20 @@ interface LifeContext {
   readonly ports: LifecyclePorts;
   readonly action: Action | null;
   readonly problem: Problem | null;
-  /** The action that has just been done, until something else happens. */
+  /** The action that just completed, used to detect actions without effect. Cleared when idle. */
   readonly done: Action | null;
   readonly aborter: AbortController;
   readonly held: Readonly<Partial<Record<Action['kind'], Held>>>;
 }
 
-/** Delay before a failed action is tried again; doubled with each failure in a row. */
+/** Initial delay before retrying a failed action. It doubles with each consecutive failure. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 30_000;
-/** A look costs little, and the way back of a server begins with it. */
+/** `compare` is retried sooner, because it is cheap and a rejoin cannot start without it. */
 const RETRY_MAX_OF: Readonly<Partial<Record<Action['kind'], number>>> = { compare: 2000 };
-/** Insurance: a change that nobody announced is seen this late. A running server is observed a little more often. */
+/**
+ * Fallback poll for changes that raised no event. Slightly longer than the observation interval.
+ */
 const LOOK_EVERY_MS = 1200;
 
 export const lifecycleMachine = setup({
@@ -167,7 +169,10 @@ export const lifecycleMachine = setup({
   },
 });
 
-/** Done and wanted again at once: trying ever faster would not help. */
+/**
+ * An action succeeded but is immediately needed again. Treating this as a failure avoids a busy
+ * loop.
+ */
 class WithoutEffect extends OperatingError {
   constructor(action: Action) {
     super('transient', 'WithoutEffect', `${action.kind} was done, but nothing has changed`);
@@ -184,7 +189,7 @@ function heldBack({ held, ports }: LifeContext): readonly Action['kind'][] {
     .map(([kind]) => kind as Action['kind']);
 }
 
-/** Of what has failed and is waiting to be tried again, or is being tried again. */
+/** The problem of a failed action that is backing off or being retried. */
 function heldProblem(context: LifeContext): Problem | null {
   const kinds = [...heldBack(context), context.action?.kind];
   const failed = kinds.find((kind) => kind !== undefined && context.held[kind] !== undefined);

@@ -1,4 +1,4 @@
-/** What this instance knows of itself, beside what PostgreSQL says; and the report made of both. */
+/** The instance manager's in-memory state, combined with PostgreSQL's state to build reports. */
 import {
   PROTOCOL,
   type Assignment,
@@ -31,68 +31,70 @@ export interface Identity {
   readonly bootId: string;
 }
 
-/** What `LocalPostgres` shows. */
+/** The observations that `LocalPostgres` provides. */
 export interface SeenOfPostgres {
   readonly report: PostgresReport;
   readonly rare: RareFacts | null;
   readonly silence: Problem | null;
   readonly streamProblem: Problem | null;
   readonly isOutOfReach: boolean;
-  /** Absent: it is not. */
+  /** Defaults to false. */
   readonly isSecluded?: boolean;
-  /** Absent: it can be read. */
+  /** Defaults to false. */
   readonly isUnreadable?: boolean;
 }
 
 interface Values {
   readonly assignment: Assignment | null;
-  /** How far each standby's WAL is on disk, by the leader's knowledge. */
+  /** The flush LSN of each standby, as known to the leading operator. */
   readonly positions: Readonly<Record<string, Lsn>>;
   readonly volume: VolumeReport;
   readonly marks: VolumeMarks;
-  /** What is known of the way back to the upstream; null when there is nothing of note. */
+  /** Progress of rejoining the upstream, or null if there is nothing to remember. */
   readonly rejoin: Rejoin | null;
-  /** The upstream written by this boot. */
+  /** The upstream configured since the instance manager started. */
   readonly upstream: Upstream | null;
-  /** The running standby takes WAL from nobody. */
+  /** The running standby has detached from its upstream and from the archives. */
   readonly hasLeft: boolean;
-  /** The running server has done what can be done before a switchover. */
+  /** The running server is prepared for a switchover. */
   readonly isReadyToChange: boolean;
-  /** An address where the upstream was not, whatever it had said. */
+  /** An address that the upstream reported but at which it was unreachable. */
   readonly misledBy: string | null;
-  /** The settings that the running server has been told. */
+  /** The settings applied to the running server. */
   readonly settingsApplied: InstanceSettings | null;
-  /** Limits that are not in force here before the primary has them so low. */
+  /** Limit parameters that this standby cannot lower until the primary has lowered them. */
   readonly heldBack: readonly string[];
-  /** Text of the settings with which PostgreSQL has not started, and why. */
+  /** The configuration text with which PostgreSQL failed to start, and the cause. */
   readonly refused: { readonly text: string; readonly problem: Problem } | null;
-  /** The settings for which the roles were looked at since the server became primary. */
+  /** The settings for which database roles were last reconciled since the server became primary. */
   readonly rolesEnsured: InstanceSettings | null;
-  /** A person has given the owner another password; null: this primary has not looked yet. */
+  /** Whether a user changed the owner's password. Null until this primary has checked. */
   readonly isPasswordChanged: boolean | null;
-  /** Networks from which a superuser may log in; none before a person has asked for it. */
+  /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superusersFrom: readonly string[];
-  /** The roles and databases of these settings; null: they were not looked at yet. */
+  /** Result of reconciling the roles and databases declared in `of`. Null before the first pass. */
   readonly declared: (Omit<DeclaredReport, 'isDone'> & { readonly of: InstanceSettings }) | null;
-  /** Publications and subscriptions, by these settings; null: they were not looked at yet. */
+  /**
+   * Result of reconciling the publications and subscriptions in `of`. Null before the first pass.
+   */
   readonly logical: (Omit<LogicalReport, 'isDone'> & { readonly of: LogicalSettings }) | null;
   readonly checkpointedFor: string | null;
   readonly restartedFor: string | null;
-  /** The roll call for which the server has been looked at anew. */
+  /** The roll call for which PostgreSQL has been freshly observed. */
   readonly rollCall: string | null;
-  /** The set that the running server has been told, as its setting's text. */
+  /** The value of `synchronous_standby_names` applied to the running server. */
   readonly syncApplied: string | null;
-  /** Slots for which the server lets subscribers wait; null: it has none. */
+  /** The standby slots that logical subscribers wait for, or null if there are no subscribers. */
   readonly awaited: readonly string[] | null;
-  /** The restore whose point was in none of the WAL. */
+  /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly missed: string | null;
   readonly isLeaving: boolean;
   readonly divergence: Divergence | null;
   readonly busy: string | null;
   readonly problem: Problem | null;
-  /** null until its databases were looked into. */
+  /** Null until the databases have been inspected. */
   readonly contents: Contents | null;
-  /** The newest, oldest first. */
+  /** The most recent interruptions, oldest first. */
   readonly interruptions: readonly Interruption[];
 }
 
@@ -105,21 +107,21 @@ export interface LocalStateOptions {
   readonly identity: Identity;
   readonly taskId: string | null;
   readonly volume: VolumeReport;
-  /** What the volume remembers of earlier boots. */
+  /** State that earlier runs persisted on the volume. */
   readonly remembered?: Remembered;
   readonly onChange: () => void;
-  /** To be counted; absent: nobody does. */
+  /** Optional hook for counting interruptions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
   readonly parts: () => readonly Pick<InstancePart, 'report'>[];
-  /** How long this instance will not be promoted yet; null when it may be. */
+  /** How long promises still forbid promoting this server, or null if they do not. */
   readonly promiseLeftMs: () => number | null;
-  /** What PostgreSQL waits for a restart with is known since it was told its settings. */
+  /** Whether the parameters pending a restart have been read since the last reload. */
   readonly hasSeenReload: () => boolean;
-  /** In the cluster's network. */
+  /** Returns this server's address on the cluster network. */
   readonly ownAddress: (subnet: string) => string | null;
 }
 
-/** Without any work beside PostgreSQL. */
+/** Defaults for fields that no part reports. */
 const IDLE: PartsReport = {
   dataVolume: null,
   archive: null,
@@ -130,7 +132,7 @@ const IDLE: PartsReport = {
   restored: null,
 };
 
-/** A warm standby cannot be asked whether it waits for a restart. */
+/** Infers a pending restart for a warm standby, which cannot be queried. */
 function withPending(postgres: PostgresReport, assignment: Assignment | null): PostgresReport {
   if (postgres.state !== 'standby' || postgres.isWarm !== true || assignment === null) {
     return postgres;
@@ -139,7 +141,7 @@ function withPending(postgres: PostgresReport, assignment: Assignment | null): P
   return isRight ? postgres : { ...postgres, pendingRestart: ['hot_standby'] };
 }
 
-/** The contract that an instance has understood. */
+/** The lease contract that this instance acknowledges in its report. */
 const contractOf = ({ task }: Assignment): Contract | null =>
   task.kind === 'primary' ? task.contract : null;
 
@@ -198,7 +200,7 @@ export class LocalState {
     if (isNew) this.#options.onChange();
   }
 
-  /** PostgreSQL has ended, or all of its sessions, and nobody had asked for it. */
+  /** Records an unrequested termination of PostgreSQL or of all its sessions. */
   interrupted(reason: InterruptionReason, message: string): void {
     this.#interruptions += 1;
     const id = `${this.#options.identity.bootId}.${this.#interruptions}`;
@@ -207,24 +209,24 @@ export class LocalState {
     this.set({ interruptions: all.slice(-INTERRUPTIONS_MAX) });
   }
 
-  /** Whatever PostgreSQL is started for, a start is what a restart that is asked for wants. */
+  /** Any start of PostgreSQL satisfies a pending restart request. */
   noteRestart(): void {
     const { task } = this.#values.assignment ?? {};
     const restartFor = task !== undefined && 'restartFor' in task ? task.restartFor : null;
     if (restartFor !== null) this.set({ restartedFor: restartFor });
   }
 
-  /** Without notice: who calls this says himself that there is a new assignment. */
+  /** Does not call `onChange`, because the caller announces the new assignment. */
   assign(told: Assignment, positions: Readonly<Record<string, Lsn>>): void {
     const before = this.#values.assignment?.settings;
-    // The same object while they are the same: they are compared many times a second.
+    // Keep the same object for equal settings, because they are compared many times a second.
     const settings = isSame(before, told.settings) ? (before ?? told.settings) : told.settings;
     this.#values = { ...this.#values, assignment: { ...told, settings }, positions };
   }
 
   /**
-   * What may not be there yet; null: it was, or nothing is known of it. Who drops it later does not want
-   * it.
+   * The database and owner that may still need creating. Null without an assignment, or once they
+   * have been created: a user who drops them later does so deliberately.
    */
   get provision(): Provision | null {
     const { assignment, rolesEnsured } = this.#values;
@@ -234,7 +236,7 @@ export class LocalState {
     return isDone ? null : { database, owner };
   }
 
-  /** What `nextAction` looks at. */
+  /** The input of `nextAction`. */
   facts(seen: SeenOfPostgres, tenure: Permission & Pick<LocalFacts, 'isToLeave'>): LocalFacts {
     const { assignment, volume, upstream, checkpointedFor } = this.#values;
     const { report, rare, silence, streamProblem, isOutOfReach } = seen;
@@ -268,7 +270,7 @@ export class LocalState {
     };
   }
 
-  /** Whether the roles and databases of the spec were made, or refused, as it has them now. */
+  /** Whether the current spec's roles and databases have been reconciled, successfully or not. */
   get areDeclaredMade(): boolean {
     const { declared, assignment } = this.#values;
     const { roles, databases, logins } = assignment?.settings ?? {};
@@ -279,13 +281,13 @@ export class LocalState {
     );
   }
 
-  /** The same of its publications and subscriptions. */
+  /** Like `areDeclaredMade`, for publications and subscriptions. */
   get isLogicalMade(): boolean {
     const { logical, assignment } = this.#values;
     return logical !== null && isSame(logical.of, assignment?.settings.logical);
   }
 
-  /** Also of what the spec has no more, as long as something is the matter with it. */
+  /** A problem is reported even if the spec no longer declares any publication or subscription. */
   #logical(): { readonly logical?: LogicalReport } {
     const { logical, assignment } = this.#values;
     const { publications = [], subscriptions = [] } = assignment?.settings.logical ?? {};
@@ -329,14 +331,17 @@ export class LocalState {
     return { generation: isTold ? assignment.generation : null };
   }
 
-  /** A standby that still takes WAL, or does again, has not answered: it may have more in a moment. */
+  /**
+   * A standby that must detach answers a roll call only while detached, because its LSN could
+   * otherwise still advance.
+   */
   #answered({ state }: PostgresReport): string | null {
     const { assignment, rollCall, hasLeft } = this.#values;
     const isFinal = assignment?.leaveUpstream !== true || state !== 'standby' || hasLeft;
     return isFinal ? rollCall : null;
   }
 
-  /** The present, without a sequence number. */
+  /** The current report, without a sequence number. */
   picture(postgres: PostgresReport): Omit<Report, 'sequence'> {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
@@ -382,7 +387,7 @@ export class LocalState {
     };
   }
 
-  /** A report that is newer than all before it. */
+  /** The current report, with the next sequence number. */
   report(postgres: PostgresReport): Report {
     this.#sequence += 1;
     return { ...this.picture(postgres), sequence: this.#sequence };

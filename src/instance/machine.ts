@@ -1,4 +1,3 @@
-/** What an instance knows of its machine. */
 import { writeDurably } from '../adapters/postgres/durable-files';
 import { majorVersion } from '../adapters/postgres/new-data-directory';
 import { streamPassfile, type Machine } from '../core/postgres/settings';
@@ -8,7 +7,9 @@ import { type TlsFiles } from '../adapters/tls/certificates';
 import { passwordLine, type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
 
-/** What is known of the machine; writes the password file under the directory that dies with it. */
+/**
+ * Collects facts about the machine, and writes the password files to the memory-backed directory.
+ */
 export async function prepareMachine(
   environment: InstanceEnvironment,
   keys: ClusterKeys,

@@ -51,7 +51,7 @@ import { examineVolume, isRefused, volumeCheck } from './volume/startup';
 import { dataDirectory, spoolFolder } from './volume/volume';
 import { Supervisor } from './workers/supervisor';
 
-/** Runs until SIGTERM or SIGINT, and then until PostgreSQL has stopped; the process's exit code. */
+/** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
   const environment = parseEnvironment(variables);
   const { cluster, server } = environment;
@@ -132,7 +132,7 @@ interface Archives {
 
 type Assembly = Base & Archives;
 
-/** What works on the archive volume. */
+/** Creates the components that use the archive volume. */
 async function openArchives(
   { environment, machine, metrics, supervisor, log }: Base,
   peers: PeerClient,
@@ -193,11 +193,15 @@ function servePeers(
   peerServer.on('error', ({ message }) => {
     log.error('Peers cannot ask for promises', { port: peerPort, error: message });
   });
-  // Without the volume's lock another container may be this server: a promise would bind nobody.
+  // Without the volume lock, another container may be running as this server, and would not be
+  // bound by a promise made here.
   return volumeProblem === null ? peerServer.listen(peerPort) : peerServer;
 }
 
-/** Until a signal, or until a volume that was refused can be used: then the entrypoint begins anew. */
+/**
+ * Runs until a signal arrives or a rejected volume becomes usable, which requires rerunning the
+ * entrypoint.
+ */
 async function untilEnded(
   instance: Instance,
   volume: VolumeReport,
@@ -215,7 +219,7 @@ async function untilEnded(
   process.off('SIGTERM', terminate).off('SIGINT', terminate);
 }
 
-/** PostgreSQL, its guard, and the hands that act on both. */
+/** Wires up PostgreSQL, its guard, the workers and the action handlers. */
 function assemble(surroundings: Assembly, state: LocalState, onChange: () => void): InstanceParts {
   const {
     environment,
@@ -273,7 +277,7 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
   const summaries = new Summaries({ directory, majorVersion, postgres, log });
   const strays = new StrayWatch({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.marks.restored;
-  // What a restored copy writes may be given up.
+  // Do not copy the open segment of an unaccepted restore, whose WAL may still be discarded.
   archive.startWorkers(supervisor, () => (restored() === null ? walEndOf(postgres.report) : null));
   const missed = (): string | null => state.values.missed;
   const upstream = (): Upstream | null => state.values.upstream;
@@ -355,7 +359,7 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
   };
 }
 
-/** Nothing where the data is on the node's own disk. */
+/** Returns an empty object for node-local storage. */
 const sharedDataOf = (
   { environment: { sharedFolder, dataVolume }, supervisor }: Base,
   onChange: () => void,

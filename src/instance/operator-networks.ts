@@ -1,10 +1,12 @@
-/** The networks on which this server meets the operators: what comes from there is not from outside. */
+/**
+ * Finds the networks that this server shares with the operators. Their traffic counts as internal.
+ */
 import { networkInterfaces } from 'node:os';
 import { OperatorDirectory } from '../adapters/control/operator-directory';
 import { OPERATOR_PORT } from '../core/names';
 import { contains, formatSubnet, parseSubnet, type Subnet } from '../core/spec/subnet';
 
-/** In CIDR notation; none when the operators cannot be found now. */
+/** Returns CIDR blocks, or an empty list if the operators cannot currently be resolved. */
 export async function operatorNetworks(operators: string): Promise<readonly string[]> {
   const found = await new OperatorDirectory(operators, OPERATOR_PORT).endpoints();
   const addresses = found.flatMap(({ host }) => subnetOf(`${host}/32`));
@@ -21,7 +23,7 @@ function ownNetworks(): readonly Subnet[] {
     );
 }
 
-/** `10.0.3.7/24` is an address in `10.0.3.0/24`. */
+/** Clears the host bits, e.g. `10.0.3.7/24` becomes `10.0.3.0/24`. */
 function networkOf(address: string, netmask: string, cidr: string): string {
   const mask = netmask.split('.').map(Number);
   const first = address.split('.').map((octet, index) => Number(octet) & (mask[index] ?? 0));

@@ -1,15 +1,18 @@
-/** Where the other servers find this one. */
+/** Finds the address at which peers reach this server. */
 import { networkInterfaces } from 'node:os';
 import { isIn } from '../core/spec/subnet';
 
-/** Asking the kernel is dear for what is reported every second, and changes with the container at most. */
+/**
+ * Cache lifetime. Listing interfaces for every report is expensive, and the address changes only
+ * with the container.
+ */
 const KNOWN_FOR_MS = 10_000;
 
 export class OwnAddress {
   #known: { readonly subnet: string; readonly address: string; readonly atMs: number } | null =
     null;
 
-  /** This container's address in the cluster's network; null where it has none in there. */
+  /** This container's address in `subnet`, or null if it has none. */
   in(subnet: string): string | null {
     const nowMs = performance.now();
     const known = this.#known;

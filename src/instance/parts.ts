@@ -1,4 +1,4 @@
-/** What goes on beside PostgreSQL, each as one of the instance's parts. */
+/** Adapts the background components to the `InstancePart` interface. */
 import {
   HEARTBEAT_MS,
   type Assignment,
@@ -33,7 +33,7 @@ export interface Components {
   readonly endpoints: EndpointDesk;
   readonly certificate: ServerCertificate;
   readonly postgres: Pick<LocalPostgres, 'rare'>;
-  /** Absent: the data is on the node's own disk. */
+  /** Absent for node-local storage. */
   readonly shared?: SharedData;
 }
 
@@ -99,7 +99,10 @@ export const partsOf = (components: Components): readonly InstancePart[] => {
   ];
 };
 
-/** A standby that restores a backup streams from nobody, and may be on its way to anywhere. */
+/**
+ * A standby's timeline is used only if it follows the cluster. One that is restoring a backup may
+ * be recovering to any timeline.
+ */
 function guidanceOf(
   { retention, late }: InstanceSettings,
   report: PostgresReport,
@@ -121,7 +124,8 @@ function guidanceOf(
 function makeRoom(archive: Archive, assignment: Assignment, postgres: PostgresReport): void {
   const { reportEveryMs, task, rollCall } = assignment;
   const isTold = task.kind === 'standby' && task.isRoleChanging === true;
-  // The leader wants to hear more often from those who take part, and tells the other standbys.
+  // Participants in a role change get a shorter report interval. Other standbys get
+  // `isRoleChanging`.
   const isChanging = reportEveryMs < HEARTBEAT_MS || isTold;
   archive.makeRoom(isChanging ? (rollCall === null ? 'preparing' : 'changing') : null);
   if (!isTold) archive.streamAsEver();

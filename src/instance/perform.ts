@@ -1,4 +1,6 @@
-/** The actions themselves. Each is idempotent: it may have been half done before. */
+/**
+ * Implements the actions. Each is idempotent, because an earlier attempt may have been interrupted.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { explainFailure } from '../adapters/postgres/failures';
 import { releaseRows } from '../adapters/postgres/feedback';
@@ -38,7 +40,7 @@ import { openArchive, start, startStandby } from './postgres/starting';
 import { configureUpstream, leaveUpstream } from './postgres/upstream';
 import { dataDirectory, notePrimaryTerm, readMarks } from './volume/volume';
 
-/** A demotion that takes longer is not orderly any more; the switchover is given up long before. */
+/** Timeouts for escalating a shutdown. A switchover is abandoned long before they expire. */
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const CHECKPOINT_MAX_MS = 60 * 60_000;
 const FILL_MAX_MS = 10_000;
@@ -83,7 +85,7 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
     await writeRecovery(dataDirectory(environment.dataVolume), { isPrimary: true });
     await postgres.reload();
     state.set({ isReadyToChange: false });
-    // It waits for nobody's limits any more.
+    // Reapply the settings, because a primary is not bound by an upstream's limits.
     if (state.values.heldBack.length > 0) state.set({ settingsApplied: null });
   },
   'get-ready': async ({ environment, postgres, summaries, state, log }, { isAboutToChange }) => {
@@ -112,7 +114,7 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   reconfigure,
   'ensure-roles': async (performer) => {
     await provideRoles(performer);
-    // Whoever waits for the database is told at once.
+    // Report the new database immediately, because a user may be waiting for it.
     await performer.postgres.observe();
   },
   'ensure-slots': async ({ postgres }, { slots }) => {
@@ -129,7 +131,8 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   },
   'set-sync': setSync,
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {
-    // The leader hears first for whom they will not wait any more: he does not count on those.
+    // Report removed slots before applying the change, so that the operator stops relying on them
+    // first.
     state.set({ awaited: state.values.awaited?.filter((name) => slots?.includes(name)) ?? null });
     await writeSubscribers(dataDirectory(environment.dataVolume), slots);
     await postgres.reload();
@@ -142,7 +145,7 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   },
   restart: async ({ postgres, state }, { requestId }) => {
     await postgres.stop(STOP_LIMITS);
-    // What has not worked before may work now: somebody may have given the machine what it lacked.
+    // Retry rejected settings too, because the user may have provided the missing resources.
     state.set({ restartedFor: requestId, refused: null });
   },
   checkpoint,
@@ -164,7 +167,7 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   'keep-restored': keepRestored,
 };
 
-/** Returns when it is done; rejects with an AbortError when `signal` struck before. */
+/** Runs an action. Rejects with an AbortError if `signal` is aborted before it completes. */
 export async function perform(
   performer: Performer,
   action: Action,
@@ -174,7 +177,10 @@ export async function perform(
   await (PERFORM[action.kind] as Perform<Action['kind']>)(performer, action, signal);
 }
 
-/** In force when this returns: a promotion that follows finds it so (manual: "pg_reload_conf"). */
+/**
+ * Waits until the setting is in effect, so that a subsequent promotion uses it (manual:
+ * "pg_reload_conf").
+ */
 async function setSync(
   { environment, postgres, state }: Using<'environment' | 'postgres' | 'state'>,
   { sync }: Extract<Action, { kind: 'set-sync' }>,
@@ -185,12 +191,12 @@ async function setSync(
   state.set({ syncApplied: renderSyncNames(sync) });
 }
 
-/** Within it the leader hears of something new, and answers. */
+/** Time for the leading operator to receive a report and respond. */
 const HEARD_MS = 1500;
 
 /**
- * Of whoever has subscribed in the last seconds the leader does not know yet. When he does, he takes the order to
- * get ready for a stop back, until the next primary has a copy of that slot, too.
+ * Gives the operator time to learn about failover slots created in the last few seconds. It then
+ * withdraws the order to prepare for a stop until the next primary has copies of those slots.
  */
 async function tellNewSlots({ postgres }: Using<'postgres'>, signal: AbortSignal): Promise<void> {
   const failoverSlots = (): readonly string[] =>
@@ -201,7 +207,7 @@ async function tellNewSlots({ postgres }: Using<'postgres'>, signal: AbortSignal
   if (isNew) await sleep(HEARD_MS, undefined, { signal });
 }
 
-/** On a connection of its own: a CHECKPOINT takes its time, and the server is observed meanwhile. */
+/** Uses a separate connection, so that observation continues during a long CHECKPOINT. */
 async function checkpoint(
   performer: Using<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
   { changeId, isAboutToStop }: Extract<Action, { kind: 'checkpoint' }>,
@@ -217,7 +223,7 @@ async function checkpoint(
     await connection.query(CHECKPOINT, { timeoutMs: CHECKPOINT_MAX_MS });
     if (isAboutToStop === true) {
       await connection.query(FILL_SEGMENT, { timeoutMs: FILL_MAX_MS }).catch((error: unknown) => {
-        // The stop takes a little longer.
+        // Not fatal: the shutdown only takes slightly longer.
         log.info('The WAL segment is not filled', { error: messageOf(error) });
       });
     }

@@ -1,4 +1,4 @@
-/** The parts of an instance that its actions work with; each says which of them it uses. */
+/** The components available to actions. Each action declares those it needs with `Using`. */
 import { type Log } from '../adapters/log';
 import { type Machine } from '../core/postgres/settings';
 import { type Archive } from './archive/archive';

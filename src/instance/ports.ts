@@ -1,4 +1,4 @@
-/** What the instance manager needs of the world: composed by `main`, replaced in the simulation. */
+/** The instance's external dependencies, provided by `main` and replaced in the simulation. */
 import { type Log } from '../adapters/log';
 import { type ControlPort } from '../adapters/control/client';
 import { type InterruptionReason, type PromiseRequest, type VolumeReport } from '../core/protocol';
@@ -8,7 +8,7 @@ import { type InstancePart } from './instance-part';
 import { type Guard } from './lease/guard';
 import { type Action } from './next-action/action';
 
-/** The PostgreSQL on this server, as far as the instance looks at it and ends it. */
+/** The subset of `LocalPostgres` needed to observe, stop and fence the server. */
 export type PostgresPort = Pick<
   LocalPostgres,
   | 'report'
@@ -28,9 +28,9 @@ export type PostgresPort = Pick<
   | 'fence'
 >;
 
-/** The other instances, asked for promises when no leader answers. */
+/** Requests promises from the other instances when no leading operator responds. */
 export interface PeersPort {
-  /** Finds out where they are while all is well; cheap to call often. */
+  /** Resolves the peers' addresses ahead of a failure. Cheap to call repeatedly. */
   prepare(peers: readonly string[]): void;
   askPeers(
     request: Omit<PromiseRequest, 'to'>,
@@ -42,18 +42,18 @@ export interface PeersPort {
   }>;
 }
 
-/** Everything that acts on this machine. */
+/** The components that have side effects on this machine. */
 export interface InstanceParts {
   readonly postgres: PostgresPort;
   readonly others: readonly InstancePart[];
   readonly guard: Guard;
-  /** Does one action; rejects with an AbortError when `signal` struck before it was done. */
+  /** Runs an action. Rejects with an AbortError if `signal` is aborted before it completes. */
   readonly perform: (action: Action, signal: AbortSignal) => Promise<void>;
 }
 
 export interface InstanceOptions {
   readonly identity: Identity;
-  /** Swarm's task of this container; null outside of Swarm. */
+  /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;
   readonly volume: VolumeReport;
   readonly remembered?: Remembered;
@@ -61,10 +61,10 @@ export interface InstanceOptions {
   readonly control: ControlPort;
   readonly peers: PeersPort;
   readonly log: Log;
-  /** In the cluster's network; null: unknown. */
+  /** Returns this server's address on the cluster network, or null if unknown. */
   readonly ownAddress: (subnet: string) => string | null;
-  /** To be counted; absent: nobody does. */
+  /** Optional hook for counting interruptions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
-  /** `onChange` is to be called whenever a part may show something different. */
+  /** Creates the parts, which must call `onChange` whenever their state may have changed. */
   readonly assemble: (state: LocalState, onChange: () => void) => InstanceParts;
 }

@@ -1,4 +1,7 @@
-/** The certificate of this server: for the names that clients use, and renewed long before it ends. */
+/**
+ * Issues the server's TLS certificate for the host names that clients use, and renews it before it
+ * expires.
+ */
 import { join } from 'node:path';
 import { CERTIFICATE_DAYS, writeCertificate, type TlsFiles } from '../adapters/tls/certificates';
 import { ownCertificate } from '../adapters/tls/own-certificate';
@@ -12,7 +15,7 @@ import { type InstanceEnvironment } from './environment';
 import { type SupervisedWorker, type Supervisor } from './workers/supervisor';
 
 const DAY_MS = 24 * 60 * 60_000;
-/** When a third of its time is left. */
+/** Renew when a third of the validity period remains. */
 const RENEW_AFTER_MS = (CERTIFICATE_DAYS * DAY_MS * 2) / 3;
 /** Node's timers cannot wait for months. */
 const LOOK_EVERY_MS = DAY_MS;
@@ -44,7 +47,10 @@ export class ServerCertificate {
       (await writeCertificate({ cluster, secret, directory, names }));
   }
 
-  /** The first one, for the server's own name; null: this image has no OpenSSL, and there is no TLS. */
+  /**
+   * Creates the initial certificate for the server's own name. Returns null, which disables TLS, if
+   * that fails, e.g. because the image has no OpenSSL.
+   */
   async prepare(): Promise<TlsFiles | null> {
     this.#names = [this.#server];
     this.#loadedNames = this.#names;
@@ -69,7 +75,7 @@ export class ServerCertificate {
     };
   }
 
-  /** null: there is none, or it cannot be used. */
+  /** Loads the user-supplied certificate. Returns null if there is none or it is unusable. */
   async #useOwn(file: string, directory: string): Promise<TlsFiles | null> {
     try {
       const files = await ownCertificate(file, directory);
@@ -93,7 +99,7 @@ export class ServerCertificate {
     });
   }
 
-  /** Under which clients connect to this server. */
+  /** Sets the host names that clients use, and reissues the certificate if they changed. */
   follow(names: readonly string[]): void {
     const all = [...new Set([this.#server, ...names])];
     if (all.join() === this.#names.join()) return;
