@@ -1,4 +1,4 @@
-/** The base backups of an archive, and how far the WAL leads that replay needs after each of them. */
+/** Determines how far each base backup can be replayed with the WAL in an archive. */
 import { isOfDataDirectory } from '../backup/backup';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
@@ -16,25 +16,28 @@ import { segmentAt, segmentBefore, segmentEnd, segmentStart } from './wal-files'
 import { type WalEnd } from './behind';
 import { segmentsOnWay } from './way';
 
-/** What the catalogue says of a base backup. */
+/** The catalogue entry of a base backup. */
 export interface BaseBackup {
   readonly id: string;
-  /** The backup that this one is an increment of; null for a full one. */
+  /** The parent of an incremental backup, or null for a full backup. */
   readonly parent: string | null;
-  /** Replay begins here: the checkpoint's REDO position. */
+  /** The checkpoint's redo LSN, where replay starts. */
   readonly startLsn: Lsn;
-  /** Replay must have come so far before the data is consistent. */
+  /** Replay must reach this LSN before the data is consistent. */
   readonly stopLsn: Lsn;
-  /** The one on which it stopped: a standby may have followed a new primary while it ran. */
+  /** The timeline at the end of the backup. A standby can switch timelines during a backup. */
   readonly timeline: number;
-  /** Milliseconds since 1970, as all moments here. */
+  /** Milliseconds since the Unix epoch, like all timestamps here. */
   readonly startedAtMs: number;
   readonly stoppedAtMs: number;
-  /** The WAL from `startLsn` up to `stopLsn` is stored with it: it can be restored without an archive. */
+  /**
+   * The backup includes the WAL from `startLsn` to `stopLsn`, so it can be restored without an
+   * archive.
+   */
   readonly hasOwnWal: boolean;
 }
 
-/** Those of a catalogue that can be replayed upon and in which nothing wrong was found. */
+/** Selects the physical backups that have not failed verification. */
 export const baseBackupsOf = (
   backups: readonly Omit<BackupSummary, 'retention'>[],
 ): readonly BaseBackup[] =>
@@ -44,16 +47,16 @@ export const baseBackupsOf = (
     return [{ id, parent, ...wal, startedAtMs, stoppedAtMs, hasOwnWal: true }];
   });
 
-/** All that one archive has, or all archives together. */
+/** The contents of one archive, or of all archives combined. */
 export interface ArchiveContents {
   readonly segmentBytes: number;
   readonly inventory: Inventory;
   readonly backups: readonly BaseBackup[];
-  /** Where the WAL of segments ends that are in the inventory, and are not whole; absent: all of them are. */
+  /** The end of WAL in each open segment of the inventory. Absent if all segments are complete. */
   readonly begun?: readonly WalEnd[];
 }
 
-/** Up to where the archive has the WAL of its last segment on a way. */
+/** The end of the archived WAL in the last segment of a range, which may be an open segment. */
 export function endOfLast(
   { timeline, to }: Pick<SegmentRange, 'timeline' | 'to'>,
   { begun = [], segmentBytes }: ArchiveContents,
@@ -63,14 +66,14 @@ export function endOfLast(
   return begun.find(isLast)?.lsn ?? segmentEnd(to, segmentBytes);
 }
 
-/** How far a backup can be replayed on the way to a timeline. */
+/** How far a backup can be replayed toward a target timeline. */
 export type BackupReach =
   | {
       readonly kind: 'usable';
       readonly backup: BaseBackup;
-      /** End of the last segment up to which there is no hole, or of the backup itself. */
+      /** The end of the last contiguous segment, or of the backup itself. */
       readonly untilLsn: Lsn;
-      /** The first hole; null when there is nothing behind `untilLsn` either. */
+      /** The first missing range, or null if the archive has no WAL after `untilLsn`. */
       readonly hole: SegmentRange | null;
     }
   | { readonly kind: 'unusable'; readonly backup: BaseBackup; readonly because: string };
@@ -78,9 +81,9 @@ export type BackupReach =
 export type UsableBackup = Extract<BackupReach, { kind: 'usable' }>;
 
 /**
- * What every backup is good for on the way to a lineage's end, in the order of their ends. All of
- * a backup's own WAL must be there, in the archive or with the backup, and all backups that it is an
- * increment of.
+ * Computes how far each backup can be replayed along a lineage, ordered by stop LSN. A backup is
+ * usable only if all its ancestors exist and the WAL it needs for consistency is in the archive or
+ * in the backup.
  */
 export function reachOf(contents: ArchiveContents, lineage: Lineage): readonly BackupReach[] {
   const onWay = segmentsOnWay(lineage, contents.segmentBytes);
@@ -91,7 +94,7 @@ export function reachOf(contents: ArchiveContents, lineage: Lineage): readonly B
   });
 }
 
-/** A backup and all those that it is an increment of; `isWhole` is false when one is missing. */
+/** Returns a backup and its ancestors. `isWhole` is false if an ancestor is missing. */
 export function chainOf(
   backup: BaseBackup,
   backups: readonly BaseBackup[],
@@ -99,7 +102,7 @@ export function chainOf(
   const chain = [backup];
   for (let parent = backup.parent; parent !== null;) {
     const next = backups.find(({ id }) => id === parent);
-    // Nobody is its own ancestor; a catalogue that says so must not hold up everything else.
+    // A corrupt catalogue may contain a cycle, which must not cause an infinite loop.
     if (next === undefined || chain.includes(next)) return { chain, isWhole: false };
     chain.push(next);
     parent = next.parent;
@@ -107,7 +110,7 @@ export function chainOf(
   return { chain, isWhole: true };
 }
 
-/** By the position at which they end, the oldest first: on one way that is their order in time. */
+/** Sorts backups by ascending stop LSN, which is chronological order within one lineage. */
 export const inOrder = (backups: readonly BaseBackup[]): readonly BaseBackup[] =>
   backups.toSorted(
     (a, b) =>
@@ -127,9 +130,9 @@ function whyBrokenChain(backup: BaseBackup, backups: readonly BaseBackup[]): str
 }
 
 /**
- * Why a backup cannot be replayed to a lineage's end, whatever WAL there is; null when it can.
- * PostgreSQL refuses to begin with "requested timeline … is not a child of this server's history"
- * or "does not contain minimum recovery point" (xlogrecovery.c, `InitWalRecovery`).
+ * Returns why a backup is not part of a lineage, or null if it is. Regardless of the available WAL,
+ * PostgreSQL rejects such a backup with "requested timeline … is not a child of this server's
+ * history" or "does not contain minimum recovery point" (xlogrecovery.c, `InitWalRecovery`).
  */
 export function whyElsewhere(
   { id, timeline, stopLsn }: BaseBackup,
@@ -151,7 +154,7 @@ function walReach(backup: BaseBackup, onWay: Inventory, contents: ArchiveContent
   const stop = segmentBefore(backup.stopLsn, segmentBytes);
   const first = backup.hasOwnWal ? stop : segmentAt(backup.startLsn, segmentBytes);
   const needed = fromNumber(onWay, first);
-  // Along a way both timelines and numbers rise.
+  // Timelines and segment numbers both increase along a lineage, so the last range is the furthest.
   const furthest = intersect(needed, inventory).at(-1);
   const highest = furthest?.to;
   const last = Math.max(stop, highest ?? stop);
@@ -164,7 +167,7 @@ function walReach(backup: BaseBackup, onWay: Inventory, contents: ArchiveContent
   if (truncated !== null) return truncated;
   if (hole === null) return usable(backup, endBehind(backup, furthest, contents), null);
   if (hole.from <= stop) {
-    // Its last segment is filled so far only.
+    // The backup's copy of its last segment contains WAL only up to the stop LSN.
     const isEnd = highest === undefined;
     if (backup.hasOwnWal) return usable(backup, backup.stopLsn, isEnd ? null : hole);
     const own = describeRange({ ...hole, to: Math.min(hole.to, stop) }, segmentBytes);
@@ -190,7 +193,7 @@ function truncatedReach(
   return null;
 }
 
-/** The backup's own WAL may go further than the archive. */
+/** The WAL included in the backup may extend beyond the archive. */
 function endBehind(
   { stopLsn }: BaseBackup,
   furthest: SegmentRange | undefined,

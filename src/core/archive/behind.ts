@@ -1,24 +1,27 @@
-/** How far an archive is behind the WAL that its server has. */
+/** Measures how far an archive lags behind its server's WAL. */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type PostgresReport } from '../protocol';
 import { type WalFile } from './wal-files';
 
-/** Where the WAL ends that is on disk. */
+/** The end of the WAL on disk. */
 export interface WalEnd {
   readonly timeline: number;
   readonly lsn: Lsn;
 }
 
-/** When a server was first seen to have WAL up to there. */
+/** The time at which a server's WAL was first observed to reach an LSN. */
 export interface Written {
   readonly lsn: Lsn;
   readonly atMs: number;
 }
 
-/** Of more it is enough to know the first of two. */
+/** Above this many samples, every second sample is dropped. */
 const WRITTEN_MAX = 64;
 
-/** null: not known, or it gets none that it stores itself. */
+/**
+ * Returns null if the position is unknown or the server is neither a primary nor a streaming
+ * standby.
+ */
 export function walEndOf(report: PostgresReport): WalEnd | null {
   if (report.state === 'primary') return { timeline: report.timeline, lsn: report.lsn };
   if (report.state !== 'standby' || report.receiver?.status !== 'streaming') return null;
@@ -26,7 +29,10 @@ export function walEndOf(report: PostgresReport): WalEnd | null {
   return lsn === null ? null : { timeline, lsn };
 }
 
-/** What is not archived yet, the oldest first, after a look at the server and its archive. */
+/**
+ * Updates the samples of unarchived WAL, oldest first, with a new observation of the server and its
+ * archive.
+ */
 export function unarchived(
   before: readonly Written[],
   { end, archivedLsn, nowMs }: { end: WalEnd | null; archivedLsn: Lsn | null; nowMs: number },
@@ -38,13 +44,14 @@ export function unarchived(
   return left.length > WRITTEN_MAX ? left.filter((_, index) => index % 2 === 0) : left;
 }
 
-/** 0: it has everything. */
+/** The age of the oldest unarchived WAL, or 0 if everything is archived. */
 export const behindMs = ([oldest]: readonly Written[], nowMs: number): number =>
   oldest === undefined ? 0 : Math.max(0, nowMs - oldest.atMs);
 
 /**
- * Whether the beginning of a segment is of no use any more, now that one of this timeline is stored. Without its
- * history nobody would find the way to the new timeline: until then the old one's is needed.
+ * Whether the copy of an open segment is obsolete now that a segment of `timeline` is stored. An
+ * older timeline's copy is needed until the new history file is archived, because recovery cannot
+ * find the new timeline without that file.
  */
 export const isNeedless = (
   begun: WalFile,

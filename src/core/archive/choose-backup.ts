@@ -1,7 +1,7 @@
 /**
- * Which backup a restore begins with: the newest usable one that ends before the target, for it
- * needs the least WAL; every older one needs the same segments and more. Or why the target cannot be
- * reached, and what can.
+ * Chooses the backup for a restore: the newest usable one that ends before the recovery target. Any
+ * older backup needs the same segments and more. If the target is unreachable, the result explains
+ * why and describes the recovery window.
  */
 import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
 import { newestLineage, lineageOf, isOnWay, type Histories } from '../replication/timelines';
@@ -19,20 +19,19 @@ import { segmentEnd, segmentStart } from './wal-files';
 import { segmentsOnWay } from './way';
 import { windowOf, type RecoveryWindow } from './window';
 
-/** What a user asks for. */
 export interface RestoreRequest {
   readonly target: RestoreTarget;
-  /** Id of the backup to begin with; null leaves the choice to pgswarm. */
+  /** The ID of the backup to restore, or null to choose automatically. */
   readonly backup: string | null;
 }
 
 export interface RestorableArchive extends ArchiveContents {
   readonly histories: Histories;
-  /** What else is known of when the WAL had come how far; the ends of backups are known anyway. */
+  /** Known WAL positions over time, in addition to the stop positions of the backups. */
   readonly milestones: readonly Milestone[];
 }
 
-/** At that time the WAL of a timeline had come at least to that position. */
+/** Records that a timeline's WAL had reached at least `lsn` by `atMs`. */
 export interface Milestone {
   readonly timeline: number;
   readonly lsn: Lsn;
@@ -43,31 +42,31 @@ export type Choice =
   | {
       readonly kind: 'chosen';
       readonly backup: BaseBackup;
-      /** Always a number for PostgreSQL: see `newestLineage`. */
+      /** PostgreSQL is always given a numeric timeline; see `newestLineage`. */
       readonly timeline: number;
-      /** What there is of the way to that timeline, perhaps with holes. */
+      /** The archived segments that lead to the timeline. There may be gaps. */
       readonly segments: Inventory;
-      /** Up to here there is WAL. */
+      /** WAL is known to extend at least to this LSN. */
       readonly walEndsAtLsn: Lsn | null;
-      /** How far replay can come from the backup, and what keeps it from going on. */
+      /** How far the backup can be replayed, and the gap that stops replay. */
       readonly reach: Pick<UsableBackup, 'untilLsn' | 'hole'>;
-      /** What recovery alone can find out; null when nothing speaks against it. */
+      /** Why recovery might not reach the target, or null if there is no known risk. */
       readonly caveat: string | null;
-      /** Older ones, the newest first, to be tried when recovery ended before the target. */
+      /** Fallback backups, newest first, to try if recovery ends before the target. */
       readonly older: readonly BaseBackup[];
     }
   | { readonly kind: 'refused'; readonly because: string };
 
 /**
- * The backup to begin with.
+ * Chooses the backup to restore.
  *
- * Where a transaction or a restore point is in the WAL nobody knows beforehand. The newest backup
- * is tried first; if the point came before the end of it, PostgreSQL reads on to the end of the WAL
- * and says "recovery ended before configured recovery target was reached", and the next older one
- * may lead there. Who knows better names the backup.
+ * The LSN of a transaction or named restore point is not known in advance, so the newest backup is
+ * tried first. If the target precedes the end of that backup, PostgreSQL replays all WAL and fails
+ * with "recovery ended before configured recovery target was reached". The next older backup may
+ * then succeed. Users can avoid this search by naming a backup.
  *
- * `latest` means the highest number, so a target that lies on a timeline abandoned by an earlier
- * restore is found only by that timeline's number.
+ * `latest` selects the highest timeline. A target on a timeline that an earlier restore abandoned
+ * requires an explicit timeline number.
  */
 export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): Choice {
   const timeline = timelineOf(request, archive);
@@ -89,7 +88,10 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
   return { kind: 'chosen', backup, ...way, caveat, older };
 }
 
-/** Of a segment that has only begun the first record may not be whole. */
+/**
+ * A lower bound for the end of WAL. An open segment does not count, because even its first record
+ * may be incomplete.
+ */
 function surelyUntil(
   segments: Inventory,
   { backup, untilLsn }: UsableBackup,
@@ -103,7 +105,10 @@ function surelyUntil(
   return furthestLsn([segmentStart(last.to, segmentBytes), backup.stopLsn]);
 }
 
-/** For a point that shows to be out of reach later: why, and what can be reached instead. */
+/**
+ * Explains a target that proved unreachable after the backup was chosen, and describes the recovery
+ * window.
+ */
 export function describeRefusal(
   because: string,
   request: RestoreRequest,
@@ -113,7 +118,10 @@ export function describeRefusal(
   return `${because}. ${describeWindow(window, archive)}`;
 }
 
-/** `current` is that of the backup; of the newest one, where none is named. */
+/**
+ * Resolves the target timeline. `current` is the timeline of the named backup, or else of the
+ * newest backup.
+ */
 export function timelineOf(
   { target, backup: id }: RestoreRequest,
   archive: RestorableArchive,
@@ -131,7 +139,10 @@ function segmentsTo(to: number, archive: RestorableArchive): Inventory {
   return lineage === null ? [] : intersect(segmentsOnWay(lineage, segmentBytes), inventory);
 }
 
-/** PostgreSQL refuses "requested recovery stop point is before consistent recovery point". */
+/**
+ * PostgreSQL rejects a target before the end of the backup with "requested recovery stop point is
+ * before consistent recovery point".
+ */
 function endsBefore(backup: BaseBackup, { target }: RestoreRequest): boolean {
   const { point } = target;
   if (point.kind === 'time') return backup.stoppedAtMs <= Date.parse(point.time);
@@ -166,7 +177,7 @@ interface Archived {
 
 const reachable = (caveat: string | null = null): Verdict => ({ kind: 'reachable', caveat });
 
-/** Whether replay comes to the target before it comes to a hole or the end. */
+/** Determines whether replay reaches the target before a gap or the end of WAL. */
 function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived): Verdict {
   const { untilLsn, hole } = reach;
   const { point } = target;
@@ -179,7 +190,7 @@ function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived
     case 'latest':
       return reachable(hole === null ? null : end);
     case 'lsn':
-      // What comes before the end of the WAL is all there.
+      // The WAL up to `untilLsn` is contiguous.
       return compareLsn(point.lsn, untilLsn) <= 0 ? reachable() : unreachable;
     case 'time':
       if (isBehind(Date.parse(point.time), untilLsn, around)) return unreachable;
@@ -196,15 +207,18 @@ function describeEnd({ untilLsn, hole }: UsableBackup, { segmentBytes }: Archive
   return `replay ends at ${untilLsn}, where the archive lacks ${describeRange(hole, segmentBytes)}`;
 }
 
-/** Whether the WAL had surely come past a position by then. */
+/** Whether the WAL had certainly passed `lsn` by `atMs`. */
 const isBehind = (atMs: number, lsn: Lsn, around: Archived): boolean =>
   milestonesOf(around).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
 
-/** Not as sure: what is noted late, or by a standby that lags, is behind what had been written. */
+/**
+ * Less certain than `isBehind`, because a milestone recorded late or on a lagging standby
+ * understates the WAL position.
+ */
 const isBefore = (atMs: number, lsn: Lsn, around: Archived): boolean =>
   milestonesOf(around).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);
 
-/** Those on the way, the ends of all backups among them. */
+/** The milestones in the target timeline's history, including the stop positions of backups. */
 function milestonesOf({ archive, window }: Archived): readonly Milestone[] {
   const lineage = lineageOf(window.timeline, archive.histories);
   const ends = window.backups.map(({ backup: { timeline, stopLsn: lsn, stoppedAtMs: atMs } }) => ({
@@ -221,7 +235,7 @@ function refused(because: string, window: RecoveryWindow, archive: RestorableArc
   return { kind: 'refused', because: `${because}. ${describeWindow(window, archive)}` };
 }
 
-/** What is possible: from where, to where, and what is missing in between. */
+/** Describes the start, end and gaps of a recovery window. */
 export function describeWindow(
   { timeline, earliest, latestLsn, gaps }: RecoveryWindow,
   { segmentBytes }: ArchiveContents,

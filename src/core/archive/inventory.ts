@@ -1,21 +1,24 @@
 /**
- * Which segments there are, as ranges: 200,000 of them without a hole are one range. It is what a
- * report carries, so it is plain data. Numbers of segments mean the same for everybody: all servers
- * of a cluster have the segment size that initdb chose.
+ * Sets of WAL segments, stored compactly as contiguous ranges. They are plain data because reports
+ * contain them. Segment numbers are comparable across a cluster, since all servers use the segment
+ * size chosen by initdb.
  */
 import { nameOfSegment, type Segment } from './wal-files';
 
-/** All segments of one timeline from one number up to another one, both included. */
+/** An inclusive range of segment numbers on one timeline. */
 export interface SegmentRange {
   readonly timeline: number;
   readonly from: number;
   readonly to: number;
 }
 
-/** Sorted by timeline and number; no two ranges overlap or touch, so equal sets look alike. */
+/**
+ * Ranges sorted by timeline and number. They never overlap or touch, so each set has exactly one
+ * representation.
+ */
 export type Inventory = readonly SegmentRange[];
 
-/** The ranges that hold these segments, which may come in any order and more than once. */
+/** Builds an inventory. The segments may be unordered and contain duplicates. */
 export function inventoryOf(segments: Iterable<Segment>): Inventory {
   const numbers = new Map<number, number[]>();
   for (const { timeline, number } of segments) {
@@ -28,7 +31,7 @@ export function inventoryOf(segments: Iterable<Segment>): Inventory {
     .flatMap((timeline) => rangesOf(timeline, numbers.get(timeline) ?? []));
 }
 
-/** What is in at least one of them; ranges in any order, overlapping or not, are put in order. */
+/** Set union. The input ranges may be unordered and may overlap. */
 export function merge(...inventories: readonly (readonly SegmentRange[])[]): Inventory {
   const merged: SegmentRange[] = [];
   for (const range of sorted(inventories.flat())) {
@@ -40,7 +43,7 @@ export function merge(...inventories: readonly (readonly SegmentRange[])[]): Inv
   return merged;
 }
 
-/** What is in the first one and not in the second one. */
+/** Set difference. */
 export function subtract(from: Inventory, taken: Inventory): Inventory {
   const left: SegmentRange[] = [];
   forEachOverlap(from, taken, (range, overlaps) => {
@@ -54,20 +57,21 @@ export function subtract(from: Inventory, taken: Inventory): Inventory {
   return left;
 }
 
-/** What is in both. */
 export function intersect(one: Inventory, other: Inventory): Inventory {
   const common: SegmentRange[] = [];
   forEachOverlap(one, other, (_, overlaps) => common.push(...overlaps));
   return common;
 }
 
-/** The segments of a certain number or above, on every timeline. */
+/** The segments numbered `lowest` or higher, on any timeline. */
 export const fromNumber = (inventory: Inventory, lowest: number): Inventory =>
   inventory.flatMap((range) =>
     range.to < lowest ? [] : [{ ...range, from: Math.max(range.from, lowest) }],
   );
 
-/** What a peer has and this archive lacks, below `lowest` left out: nobody needs it any more. */
+/**
+ * The segments that only the peer has. Those below `lowest` are no longer needed and are excluded.
+ */
 export const lacking = (own: Inventory, peer: Inventory, lowest: number): Inventory =>
   subtract(fromNumber(peer, lowest), own);
 
@@ -87,7 +91,7 @@ export function contains(inventory: Inventory, { timeline, number }: Segment): b
 export const countSegments = (inventory: Inventory): number =>
   inventory.reduce((sum, { from, to }) => sum + to - from + 1, 0);
 
-/** For people: `segment 00000001000000000000000A`, or `7 segments from … to …`. */
+/** Formats a range as `segment 00000001000000000000000A` or `7 segments from … to …`. */
 export function describeRange(range: SegmentRange, segmentBytes: number): string {
   const name = (number: number): string =>
     nameOfSegment({ timeline: range.timeline, number }, segmentBytes);
@@ -98,7 +102,7 @@ export function describeRange(range: SegmentRange, segmentBytes: number): string
 
 function rangesOf(timeline: number, numbers: readonly number[]): SegmentRange[] {
   const ranges: { timeline: number; from: number; to: number }[] = [];
-  // An array of numbers sorts itself without a comparison function: several times faster.
+  // A typed array sorts numerically without a comparator, which is several times faster.
   for (const number of Float64Array.from(numbers).sort()) {
     const last = ranges.at(-1);
     if (last !== undefined && number <= last.to + 1) last.to = number;
@@ -107,7 +111,7 @@ function rangesOf(timeline: number, numbers: readonly number[]): SegmentRange[] 
   return ranges;
 }
 
-/** Calls for every range of `ranges` with the parts of it that are in `others`. One pass. */
+/** Calls `visit` with each range and its intersection with `others`, in a single pass. */
 function forEachOverlap(
   ranges: Inventory,
   others: Inventory,
@@ -127,12 +131,12 @@ function forEachOverlap(
   }
 }
 
-/** Whether all of it comes before another range. */
+/** Whether `range` lies entirely before `other`. */
 const isBefore = (range: SegmentRange | undefined, other: SegmentRange): boolean =>
   range !== undefined &&
   (range.timeline < other.timeline || (range.timeline === other.timeline && range.to < other.from));
 
-/** Whether all of it comes behind a segment. */
+/** Whether `range` lies entirely after the given segment. */
 const isBehind = (range: SegmentRange, timeline: number, number: number): boolean =>
   range.timeline > timeline || (range.timeline === timeline && range.from > number);
 

@@ -1,4 +1,4 @@
-/** What an archive lacks of the way to the present, and a peer's has. */
+/** Finds WAL files of the current lineage that an archive lacks and can fetch from a peer. */
 import { type ArchiveHoldings } from '../protocol';
 import { newestLineage, type Histories } from '../replication/timelines';
 import { intersect, lacking, merge, subtract, type Inventory } from './inventory';
@@ -9,17 +9,17 @@ import { segmentsOnWay } from './way';
 export interface IncompleteArchive {
   readonly segmentBytes: number;
   readonly own: Inventory;
-  /** The peers' among them. */
+  /** Includes the peers' timeline histories. */
   readonly histories: Histories;
   readonly peers: readonly Pick<ArchiveHoldings, 'ranges' | 'histories'>[];
-  /** What is below these was thrown away on purpose. */
+  /** Segments below these limits were deleted deliberately. */
   readonly floors: readonly Pick<WalVerdict, 'timeline' | 'below'>[];
 }
 
 /**
- * All histories of the peers first: they tell what belongs. What is no part of the way to the present is
- * left where it is: the last segment of a timeline that was left ends differently on every server, and
- * one of a peer's in its place would keep this server's own from being archived.
+ * Lists the peers' history files first, because they determine which segments are in the current
+ * lineage. Other segments are not fetched. The last segment of an abandoned timeline ends
+ * differently on each server, so a peer's copy would prevent this server from archiving its own.
  */
 export function lackingFiles(archive: IncompleteArchive): readonly WalFile[] {
   const { segmentBytes, own, peers } = archive;

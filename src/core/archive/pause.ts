@@ -1,21 +1,22 @@
 /**
- * Archiving that a person has paused on a server. It ends by itself: the record says when, the leader
- * hands over what is left of it, and the instance counts that down alone when nobody answers any more.
+ * A user-requested pause of archiving on one server. The state record holds the expiry time, and
+ * the leading operator sends the remaining duration. The instance manager counts it down locally,
+ * so the pause expires even if no operator is reachable.
  */
 
-/** In the cluster's record, by server. */
+/** Stored per server in the state record. */
 export interface ArchivePause {
-  /** ISO 8601, on the clock of whoever asked for it. */
+  /** ISO 8601, according to the requester's clock. */
   readonly until: string;
   readonly by: string;
 }
 
 export type ArchivePauses = Readonly<Record<string, ArchivePause>>;
 
-/** PostgreSQL keeps what is not archived: nobody forgets for longer that it is. */
+/** Limits a forgotten pause, because PostgreSQL retains all unarchived WAL. */
 export const ARCHIVE_PAUSE_MAX_MS = 24 * 60 * 60_000;
 
-/** What is left of it at `now`, ISO 8601; null: it is over, or there is none. */
+/** The time remaining at `now` (ISO 8601), or null if there is no pause or it has expired. */
 export function archivePauseLeftMs(
   pauses: ArchivePauses,
   server: string,

@@ -1,4 +1,4 @@
-/** What the user is told of a server's archive. */
+/** A server's archive as it appears in the cluster status. */
 import { type VolumeSpace } from '../disk-space';
 import { type ArchiveReport } from '../protocol';
 import { type WindowReport } from './window-report';
@@ -7,22 +7,21 @@ export interface ArchiveStatus {
   readonly lastArchivedWal: string | null;
   /** ISO 8601. */
   readonly lastArchivedAt: string | null;
-  /** ISO 8601; null: nothing fails. */
+  /** ISO 8601, or null if archiving is not failing. */
   readonly failedSince: string | null;
-  /** WAL files that wait to be archived. */
+  /** The number of WAL files waiting to be archived. */
   readonly waiting: number;
-  /** How old the oldest WAL is that the server has and its archive has not; 0: there is none; null: not known. */
+  /** The age of the oldest unarchived WAL: 0 if there is none, null if unknown. */
   readonly behindMs: number | null;
-  /** Archiving is paused by a person, for so long still. */
+  /** The remaining duration of a user-requested pause. */
   readonly pausedLeftMs: number | null;
   readonly freeBytes: number | null;
-  /** Room in its volume; null when it could not be seen. */
+  /** Disk space on the archive volume, or null if unknown. */
   readonly room: VolumeSpace | null;
-  /** To which points in time it leads. */
   readonly recoveryWindow: WindowReport | null;
 }
 
-/** null while nothing is known of it; `now` is ISO 8601. */
+/** Returns null if there is no report. `now` is ISO 8601. */
 export function archiveStatus(report: ArchiveReport | null, now: string): ArchiveStatus | null {
   if (report === null) return null;
   const { last, failure, waiting, behindMs = null, pausedLeftMs, room, window } = report;

@@ -1,4 +1,4 @@
-/** The recovery window as a server reports it: small, and its gaps in words. */
+/** A compact form of the recovery window for server reports, with gaps described as text. */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type Histories } from '../replication/timelines';
 import { type ArchiveContents } from './backups';
@@ -7,27 +7,29 @@ import { describeRange, type SegmentRange } from './inventory';
 import { segmentBefore } from './wal-files';
 import { windowOf, type RecoveryWindow, type WindowGap } from './window';
 
-/** To which points in time an archive leads. */
 export interface WindowReport {
   readonly timeline: number;
-  /** End of the oldest backup that can be used, and of the WAL behind it; null: there is none. */
+  /**
+   * The end of the oldest usable backup and the end of the WAL after it. Null if no backup is
+   * usable.
+   */
   readonly points: { readonly earliest: WindowPoint; readonly latest: WindowPoint } | null;
-  /** Why there is none; what is missing in it; null: it is whole. */
+  /** Why the window is empty or has gaps, or null if it is complete. */
   readonly because: string | null;
-  /** There is a backup, and not everything behind it can be come to: somebody has to do something. */
+  /** A backup exists, but some later points are unrecoverable. This requires user action. */
   readonly isDisturbed: boolean;
 }
 
 export interface WindowPoint {
   readonly lsn: Lsn;
-  /** ISO 8601; null when nobody knows. */
+  /** ISO 8601, or null if unknown. */
   readonly at: string | null;
 }
 
-/** Of more gaps only the number is told. */
+/** Additional gaps are counted but not described. */
 const GAPS_TOLD_MAX = 3;
 
-/** The window on the way to a timeline. */
+/** Summarizes the recovery window for a target timeline. */
 export function windowReport(
   contents: ArchiveContents,
   histories: Histories,
@@ -43,7 +45,8 @@ export function windowReport(
   const { segmentBytes } = contents;
   const gaps = window.gaps.filter((gap) => !isInUse(gap, segmentBytes));
   const because = gapsInWords({ ...window, gaps }, segmentBytes);
-  // Only the file of the last segment can tell when that was archived.
+  // The time is known here only if the window ends at a backup. Otherwise it must come from the
+  // last segment's file.
   const last = backups.find(({ backup }) => backup.stopLsn === latestLsn)?.backup;
   return {
     timeline,
@@ -52,12 +55,15 @@ export function windowReport(
       latest: { lsn: latestLsn, at: last === undefined ? null : timeText(last.stoppedAtMs) },
     },
     because,
-    // What is not archived yet disturbs archiving, and may be archived after all.
+    // A gap at the end may still be archived, and counts as an archiving problem instead.
     isDisturbed: window.hole !== null || gaps.some(({ isAtEnd }) => !isAtEnd),
   };
 }
 
-/** With what is stored of the segment in use: nothing is missing before it. */
+/**
+ * Extends an undisturbed window to the stored copy of the open segment, which must have no gap
+ * before it.
+ */
 export function withSegmentInUse(
   report: WindowReport | null,
   copied: (WalEnd & { readonly at: string }) | null,
@@ -69,7 +75,10 @@ export function withSegmentInUse(
   return { ...report, points: { ...report.points, latest: { lsn, at } } };
 }
 
-/** Whether only the segment is missing in which the backup ended: it is archived when it is full. */
+/**
+ * Whether the only missing segment is the one in which the backup ended. It will be archived once
+ * it is full.
+ */
 const isInUse = ({ isAtEnd, hole, toLsn }: WindowGap, segmentBytes: number): boolean =>
   isAtEnd && hole.from === segmentBefore(toLsn, segmentBytes);
 
@@ -87,7 +96,7 @@ function gapsInWords({ gaps, hole }: RecoveryWindow, segmentBytes: number): stri
   return words.length > GAPS_TOLD_MAX ? `${words.length} gaps; the last ones: ${told}` : told;
 }
 
-/** The one that leads furthest; whole ones go before those with gaps. */
+/** Prefers the highest timeline, then windows without gaps, then the highest end LSN. */
 export function bestWindow(windows: readonly WindowReport[]): WindowReport | null {
   const [best] = windows.toSorted(
     (a, b) =>

@@ -1,7 +1,7 @@
 /**
- * The recovery window: to which points of a timeline the archive leads. Replay begins at a backup
- * and goes on as long as no segment is missing, so a hole hides what is behind it, up to the end of
- * the next backup.
+ * The recovery window: the points on a timeline that can be restored from the archive. Replay
+ * starts at a backup and stops at the first missing segment, so everything from there to the end of
+ * the next backup is unrecoverable.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { historyFile, lineageOf, type Histories, type Lineage } from '../replication/timelines';
@@ -18,30 +18,30 @@ import { segmentsOnWay } from './way';
 
 export interface RecoveryWindow {
   readonly timeline: number;
-  /** End of the oldest usable backup; null when there is no usable one. */
+  /** The end of the oldest usable backup, or null if there is none. */
   readonly earliest: { readonly lsn: Lsn; readonly atMs: number } | null;
-  /** End of the last segment that replay can come to. */
+  /** The end of the last segment that replay can reach. */
   readonly latestLsn: Lsn | null;
-  /** Between the two: what no backup leads to. */
+  /** Unrecoverable ranges between `earliest` and `latestLsn`. */
   readonly gaps: readonly WindowGap[];
-  /** What keeps replay from going on at `latestLsn`; null when there is nothing behind it. */
+  /** The missing segments that stop replay at `latestLsn`, or null if there is no later WAL. */
   readonly hole: SegmentRange | null;
-  /** Every backup, in the order of their ends. */
+  /** All backups, ordered by stop LSN. */
   readonly backups: readonly BackupReach[];
 }
 
 export interface WindowGap {
   readonly fromLsn: Lsn;
-  /** End of the first backup behind the hole, and when it ended. */
+  /** The stop LSN and stop time of the first backup after the gap. */
   readonly toLsn: Lsn;
   readonly toMs: number;
-  /** What is missing. */
+  /** The missing segments. */
   readonly hole: SegmentRange;
-  /** Nothing behind it is archived: the backup alone, with its own WAL, is further than the archive. */
+  /** No later WAL is archived: the backup, with its included WAL, is ahead of the archive. */
   readonly isAtEnd: boolean;
 }
 
-/** The window on the way to a timeline; over forks, segment by segment. */
+/** Computes the recovery window for a target timeline, across timeline switches. */
 export function windowOf(
   contents: ArchiveContents,
   histories: Histories,
@@ -62,7 +62,7 @@ export function windowOf(
   };
 }
 
-/** Without the timeline's history nobody knows the way to it. */
+/** No backup is usable without the target timeline's history. */
 function reachOn(
   contents: ArchiveContents,
   lineage: Lineage | null,
@@ -73,7 +73,10 @@ function reachOn(
   return contents.backups.map((backup) => ({ kind: 'unusable', backup, because }));
 }
 
-/** They come in the order of their ends, so each one starts where the ones before may have got to. */
+/**
+ * Backups are ordered by stop LSN. There is a gap wherever no earlier backup can be replayed to the
+ * next one.
+ */
 function gapsOf(
   usable: readonly UsableBackup[],
   lineage: Lineage,
@@ -93,7 +96,7 @@ function gapsOf(
   });
 }
 
-/** Those of the first timeline among the segments between two numbers, both included. */
+/** The part of an inclusive range of segment numbers that lies on its first timeline. */
 function firstOf(
   onWay: Inventory,
   { from, to }: Pick<SegmentRange, 'from' | 'to'>,
@@ -102,7 +105,6 @@ function firstOf(
   return first === undefined ? null : { ...first, to: Math.min(first.to, to) };
 }
 
-/** The one that leads furthest. */
 const furthest = (usable: readonly UsableBackup[]): UsableBackup | null =>
   usable.reduce<UsableBackup | null>(
     (far, each) => (far === null || compareLsn(each.untilLsn, far.untilLsn) > 0 ? each : far),
