@@ -1,4 +1,6 @@
-/** `backup.json` and `verified.json` as they are read again: a disk or a person may have changed them. */
+/**
+ * Parses and validates `backup.json` and `verified.json`, which may have been corrupted or edited.
+ */
 import { whyTooNew, withoutVersion } from '../format-version';
 import { lsnBytes } from '../postgres/lsn';
 import { type Backup, type BackupWal, type Verification } from './backup';
@@ -33,7 +35,7 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
   spec: () => true,
 };
 
-/** What the text describes; a text says why it describes nothing. */
+/** Returns the backup, or an error message. */
 export function parseBackup(text: string): Backup | string {
   const value = parseObject<Backup>(text);
   if (value === null) return 'it is not JSON';
@@ -46,7 +48,7 @@ export function parseBackup(text: string): Backup | string {
     : withoutVersion(value as unknown as Backup, '');
 }
 
-/** null when the text says nothing of use: the backup counts as not verified. */
+/** Returns null for invalid content, so that the backup counts as unverified. */
 export function parseVerification(text: string): Verification | null {
   const value = parseObject<Verification>(text);
   if (value === null || whyTooNew(value) !== null) return null;

@@ -1,38 +1,44 @@
 /**
- * What a backup is: one folder `backups/<id>` of an archive volume, described by the `backup.json`
- * in it. That file is written last: a folder without it is not a backup.
+ * A backup is a directory `backups/<id>` on an archive volume, described by its `backup.json`. That
+ * file is written last, so a directory without it is not a backup.
  */
 import { type Lsn } from '../postgres/lsn';
 import { type Compression } from '../spec/spec';
 
 /**
- * `base`: of the whole server, by pg_basebackup. `dump`: of its databases, by pg_dump. `snapshot`: of
- * the whole server, by the file system.
+ * `base` copies the whole server with pg_basebackup, `dump` exports its databases with pg_dump, and
+ * `snapshot` copies the whole server at the file system level.
  */
 export type BackupMethod = 'base' | 'dump' | 'snapshot';
 
-/** Whether it holds a data directory, upon which WAL is replayed. */
+/** Whether the method produces a physical backup, on which WAL can be replayed. */
 export const isOfDataDirectory = (method: BackupMethod): boolean => method !== 'dump';
 
-/** What an instance is asked to do, once. */
+/** Instructs an instance manager to take one backup. */
 export interface BackupOrder {
-  /** The backup's name, and its folder's: `20261121T180000Z`, with a suffix where two began at once. */
+  /**
+   * Also the directory name, such as `20261121T180000Z`. A suffix distinguishes backups started in
+   * the same second.
+   */
   readonly id: string;
   readonly method: BackupMethod;
-  /** The backup to which only the changes are stored; null: a full one. */
+  /** The parent of an incremental backup, or null for a full backup. */
   readonly parent: string | null;
-  /** `plain`: the data directory as it is; `tar`: packed, and compressed. */
+  /** `plain` is a copy of the data directory; `tar` is a compressed archive. */
   readonly format: 'plain' | 'tar';
   readonly compression: Compression;
-  /** So much is read in a second at most; null: as fast as it goes. */
+  /** Read rate limit, or null for unlimited. */
   readonly bytesPerSecondMax: number | null;
-  /** Words of the person or schedule behind it. */
+  /** The reason for the backup, from the user or schedule that requested it. */
   readonly because: string;
-  /** The document that the cluster is made from, to be kept with the backup. */
+  /** The cluster definition, to be stored with the backup. */
   readonly spec?: unknown;
 }
 
-/** `backup.json`: what one has to know to restore it, without any other part of pgswarm. */
+/**
+ * The contents of `backup.json`: all metadata needed to restore the backup without the rest of
+ * pgswarm.
+ */
 export interface Backup {
   readonly id: string;
   readonly method: BackupMethod;
@@ -40,24 +46,24 @@ export interface Backup {
   readonly format: 'plain' | 'tar';
   readonly compression: Compression;
   readonly cluster: string;
-  /** From which it was taken. */
+  /** The server on which the backup was taken. */
   readonly server: string;
   readonly systemIdentifier: string;
-  /** `17.6` */
+  /** For example, `17.6`. */
   readonly postgresVersion: string;
-  /** null for a dump: nothing can be replayed upon it. */
+  /** Null for a dump, on which WAL cannot be replayed. */
   readonly wal: BackupWal | null;
   /** ISO 8601. */
   readonly startedAt: string;
   readonly stoppedAt: string;
-  /** Of all files in the folder. */
+  /** The total size of the files in the backup directory. */
   readonly bytes: number;
   readonly because: string;
-  /** The document that the cluster was made from, as the user wrote it. */
+  /** The cluster definition as the user wrote it. */
   readonly spec: unknown;
 }
 
-/** WAL from `startLsn` up to `stopLsn` makes the copied files one consistent whole. */
+/** The WAL range needed to make the copied files consistent. */
 export interface BackupWal {
   readonly timeline: number;
   readonly startLsn: Lsn;
@@ -65,25 +71,26 @@ export interface BackupWal {
 }
 
 /**
- * What was found when the files were last compared with the manifest that PostgreSQL made of them, or
- * a dump was restored.
+ * The result of the last check against the backup manifest or, for a dump, of the last test
+ * restore.
  */
 export interface Verification {
   /** ISO 8601. */
   readonly at: string;
-  /** In the words of pg_verifybackup or pg_restore; null: nothing is wrong. */
+  /** The error from pg_verifybackup or pg_restore, or null on success. */
   readonly problem: string | null;
-  /** What was not tried of it, and why; absent: nothing. */
+  /** What verification skipped, and why. Absent if nothing was skipped. */
   readonly partly?: string;
 }
 
 /** A backup in the catalogue of one archive volume. */
 export interface CataloguedBackup extends Backup {
-  /** null: not yet. */
+  /** Null if not yet verified. */
   readonly verification: Verification | null;
   /**
-   * It was taken on this server, and whether it is right was never found out: for lack of room, say.
-   * It may be restored, and takes the place of no other. Absent of a copy, for only what was verified is copied.
+   * The backup was taken on this server but could not be verified, for example for lack of disk
+   * space. It can be restored, but does not count toward the retention limit. Never set on a copy,
+   * because only verified backups are copied.
    */
   readonly isUnverified?: true;
 }

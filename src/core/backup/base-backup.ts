@@ -1,28 +1,30 @@
-/** How pg_basebackup is asked, and what it says while it works (manual: "pg_basebackup"). */
+/** Builds pg_basebackup arguments and parses its progress output (manual: "pg_basebackup"). */
 import { isOfDataDirectory, type Backup, type BackupOrder } from './backup';
 
 export interface BaseBackupPlan {
   readonly order: BackupOrder;
-  /** Where to, and from where, in libpq's words. */
+  /** The target directory. `connection` is the source's libpq connection string. */
   readonly directory: string;
   readonly connection: string;
-  /** `backup_manifest` of the backup to which only the changes are stored. */
+  /** The parent's `backup_manifest`, for an incremental backup. */
   readonly parentManifest: string | null;
 }
 
 export interface BackupProgress {
   readonly percent: number;
-  /** Read so far, before compression. */
+  /** Bytes read so far, before compression. */
   readonly bytes: number;
 }
 
 const KILOBYTE = 1024;
 const MEGABYTE = 1024 ** 2;
-/** What `--max-rate` takes, in kB. */
+/** The range that `--max-rate` accepts, in kB. */
 const RATE_MIN = 32;
 const RATE_MAX = 1024 * 1024;
 
-/** By the server, in workers beside the process that reads: twice as fast as one after the other. */
+/**
+ * Server-side compression. Workers that compress in parallel with reading double the throughput.
+ */
 const SERVER_COMPRESSION = {
   zstd: 'server-zstd:level=1,workers=2',
   lz4: 'server-lz4',
@@ -30,7 +32,9 @@ const SERVER_COMPRESSION = {
   none: 'none',
 } as const;
 
-/** With the WAL that makes it whole, so that it can be restored without an archive. */
+/**
+ * Includes the WAL needed for consistency, so that the backup can be restored without an archive.
+ */
 export function baseBackupArguments(plan: BaseBackupPlan): readonly string[] {
   const { order, directory, connection, parentManifest } = plan;
   const { bytesPerSecondMax: rate, format } = order;
@@ -52,22 +56,24 @@ export function baseBackupArguments(plan: BaseBackupPlan): readonly string[] {
 
 const PROGRESS = /^\s*(\d+)\/\d+ kB \((\d+)%\)/;
 
-/** From `123456/307200 kB (40%), 0/1 tablespace …`; null for any other line. */
+/** Parses `123456/307200 kB (40%), 0/1 tablespace …`. Returns null for other lines. */
 export function parseBaseBackupProgress(line: string): BackupProgress | null {
   const [, kilobytesDone, percent] = PROGRESS.exec(line) ?? [];
   if (kilobytesDone === undefined || percent === undefined) return null;
   return { percent: Math.min(Number(percent), 100), bytes: Number(kilobytesDone) * KILOBYTE };
 }
 
-/** WAL that is streamed meanwhile, in whole segments. */
+/** Allowance for the WAL segments streamed during the backup. */
 const WAL_MARGIN_BYTES = 64 * MEGABYTE;
-/** Since the last one of its kind a database grows. */
+/** Allowance for database growth since the last comparable backup. */
 const GROWTH = 1.2;
-/** Of a database that was never backed up in this way: rather too much than too little. */
+/** Deliberately high estimates, used when there is no comparable backup. */
 const COMPRESSED_SHARE = 0.5;
 const INCREMENT_SHARE = 0.2;
 
-/** Room that a backup will take: as much as the last one of its kind, or a guess from the data. */
+/**
+ * Estimates a backup's disk space from the last comparable backup, or else from the database size.
+ */
 export function expectedBytes(
   order: Pick<BackupOrder, 'method' | 'parent' | 'format' | 'compression'>,
   databaseBytes: number,
@@ -89,7 +95,7 @@ export function expectedBytes(
   return Math.ceil((last === undefined ? guess : last.bytes * GROWTH) + WAL_MARGIN_BYTES);
 }
 
-/** A data directory that is stored plain is not compressed, whatever was asked for. */
+/** A physical backup in plain format is never compressed, even if compression was requested. */
 export const storedCompression = ({
   method,
   format,

@@ -1,4 +1,4 @@
-/** What can be wrong with schedules, of backups, drills and updates, beside the types of their fields. */
+/** Semantic validation of the schedules for backups, restore drills and updates. */
 import { type ScheduleDraft, type SpecDraft } from '../spec/draft';
 import { errorAt, quoted, warningAt, type Finding } from '../spec/findings';
 import { isTimeZone, whyNoSchedule } from './schedule';
@@ -80,7 +80,7 @@ function checkServer(
   { server }: Pick<ScheduleDraft, 'server'>,
   names: ReadonlySet<string | undefined>,
 ): Finding[] {
-  // A name that is wrong itself may be the one that was meant.
+  // If a server's name is invalid, the schedule may refer to that server, so report nothing.
   if (server === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(server)) return [];
   const known = [...names].sort().join(', ');

@@ -1,4 +1,4 @@
-/** How pg_dump and pg_restore are asked (manual: same titles). */
+/** Builds the arguments of pg_dump and pg_restore (see their manual pages). */
 import { assignments, LOG_LINE_PREFIX } from '../postgres/settings';
 import { type Compression } from '../spec/spec';
 
@@ -10,7 +10,7 @@ export interface DumpPlan {
   readonly majorVersion: number;
 }
 
-/** Before version 16 pg_dump knew gzip only. */
+/** Before version 16, pg_dump supports only gzip. */
 const METHODS_SINCE = 16;
 const METHODS: Readonly<Record<Compression, string>> = {
   zstd: 'zstd:1',
@@ -19,7 +19,10 @@ const METHODS: Readonly<Record<Compression, string>> = {
   none: 'none',
 };
 
-/** Of the database itself (ALTER DATABASE … SET), it must neither be in the way nor count as a person. */
+/**
+ * Overrides per-database settings (ALTER DATABASE … SET) that would interfere with the session or
+ * change its role.
+ */
 const SESSION = [
   'default_transaction_read_only=off',
   'default_transaction_isolation=repeatable\\ read',
@@ -27,11 +30,11 @@ const SESSION = [
   'role=none',
 ];
 
-/** As a connection string, so that no character in a name means anything else. */
+/** Uses a connection string so that special characters in the database name are taken literally. */
 const sessionIn = (database: string): string =>
   `--dbname=dbname=${quote(database)} options=${quote(SESSION.map((each) => `-c ${each}`).join(' '))}`;
 
-/** What a dump is really compressed with. */
+/** The effective compression method, given what this version of pg_dump supports. */
 export const dumpCompression = (wanted: Compression, majorVersion: number): Compression =>
   majorVersion >= METHODS_SINCE || wanted === 'none' ? wanted : 'gzip';
 
@@ -48,14 +51,17 @@ export type RestoreSection = 'pre-data' | 'data' | 'post-data';
 
 export interface RestorePart {
   readonly section: RestoreSection;
-  /** Makes the database, which must not exist; `database` is then another one to begin in. */
+  /**
+   * Creates the database, which must not exist. `database` is then used only for the initial
+   * connection.
+   */
   readonly create: boolean;
   readonly database: string;
-  /** A file that lists what of it. */
+  /** A file that lists the entries to restore. */
   readonly list?: string;
 }
 
-/** As many tables at once: there is other work to be done as well. */
+/** The number of parallel jobs, kept low to leave capacity for other work. */
 export const JOBS = 2;
 
 export const restoreArguments = (
@@ -71,15 +77,15 @@ export const restoreArguments = (
   directory,
 ];
 
-/** A line of `pg_restore --list`: its number, two object ids, and what it is. */
+/** A line of `pg_restore --list`: the entry number, two OIDs and a description. */
 const ENTRY = /^\d+; \d+ \d+ (.*)$/;
 
 /** The type, schema, name and owner in a line of `pg_restore --list`. */
 export const entryOf = (line: string): string | undefined => ENTRY.exec(line)?.[1];
 
 /**
- * Which entries of a dump's data only a superuser may write: large objects, and the `superusers`, tables and
- * sequences that belong to one.
+ * Separates the data entries that only a superuser may write: large objects, and the
+ * superuser-owned tables and sequences listed in `superusers`.
  */
 export function rowsOfSuperusers(
   list: string,
@@ -98,13 +104,17 @@ export function rowsOfSuperusers(
 }
 
 /**
- * `globals.sql` for another server on the same machine: tablespaces lie in its own data directory
- * (`allow_in_place_tablespaces`), never where those of the first one are.
+ * Rewrites `globals.sql` for a second server on the same machine. Its tablespaces are created
+ * inside its data directory (`allow_in_place_tablespaces`), never at the original server's
+ * locations.
  */
 export const withOwnTablespaces = (globals: string): string =>
   globals.replaceAll(/^(CREATE TABLESPACE .*) LOCATION .*$/gm, "$1 LOCATION '';");
 
-/** `postgresql.conf` of a server on which a dump is tried: nobody reaches it, nothing of it is kept. */
+/**
+ * Renders `postgresql.conf` for the temporary server that verifies a dump. It has no TCP listener
+ * and needs no durability.
+ */
 export const renderTrialSettings = (
   socketDirectory: string,
   parameters: Readonly<Record<string, string>>,
@@ -119,7 +129,7 @@ export const renderTrialSettings = (
     listen_addresses: '',
     log_line_prefix: LOG_LINE_PREFIX,
     max_connections: '20',
-    // Jobs that are in the dump (pg_cron, subscriptions) are not begun.
+    // Prevent jobs in the dump (pg_cron, subscriptions) from starting.
     max_logical_replication_workers: '0',
     max_worker_processes: '0',
     max_wal_senders: '0',

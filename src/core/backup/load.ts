@@ -1,43 +1,45 @@
 /**
- * A database of a dump that is put into the running primary: asked for, begun, done. It is done once
- * at most: whoever does not know how it ended must not begin again, for people write into what was
- * loaded.
+ * Loading one database from a dump into the running primary. A load runs at most once. It must not
+ * be retried if its outcome is unknown, because clients may already have written to the loaded
+ * database.
  */
 import { quotedName } from '../postgres/declared';
 import { type BackupWork } from './task';
 
 export interface LoadRequest {
-  /** Id of the dump. */
+  /** The ID of the dump. */
   readonly backup: string;
   readonly database: string;
-  /** The database may exist: it is replaced when the new one is whole. */
+  /** Allows an existing database to be replaced once the new one is complete. */
   readonly replace: boolean;
   readonly by: string;
-  /** ISO 8601; the name of this load, too. */
+  /** ISO 8601. Also serves as the ID of the load. */
   readonly at: string;
 }
 
-/** In the cluster's record. */
+/** Stored in the state record. */
 export interface LoadTask {
   readonly request: LoadRequest;
-  /** By the primary of that time, in that boot of its instance manager; null: not begun. */
+  /**
+   * The primary that started the load and its instance manager's boot ID, or null if not started.
+   */
   readonly begun: { readonly server: string; readonly bootId: string } | null;
 }
 
-/** What the primary is told. */
+/** The instruction sent to the primary. */
 export type LoadOrder = Pick<LoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
 };
 
-/** What it says of that. */
+/** The progress reported by the primary. */
 export type LoadWork = BackupWork;
 
-/** How the last one ended. */
+/** The outcome of the last load. */
 export interface LoadResult {
-  /** When it was asked for. */
+  /** The request's timestamp. */
   readonly id: string;
   readonly server: string;
-  /** null: the database is as it was dumped. */
+  /** Null on success. */
   readonly problem: string | null;
 }
 
@@ -48,7 +50,7 @@ export const orderOf = ({ at, backup, database, replace }: LoadRequest): LoadOrd
   replace,
 });
 
-/** For people: `database app from backup 20261121T050000Z`. */
+/** Formats a load as `database app from backup 20261121T050000Z`. */
 export const describeLoad = ({
   database,
   backup,
@@ -85,8 +87,8 @@ export function replicationObstacle(
 }
 
 /**
- * Under which a database is kept while the new one is made. PostgreSQL's names have 63 bytes, so it
- * says when, and not which.
+ * The temporary name of the existing database while its replacement is loaded. Identifiers are
+ * limited to 63 bytes, so it contains the timestamp instead of the original name.
  */
 export const keptName = (id: string): string =>
   `pgswarm_kept_${id.toLowerCase().replaceAll(/[^0-9a-z]/g, '')}`;

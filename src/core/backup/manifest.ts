@@ -1,29 +1,32 @@
-/** `backup_manifest`: what PostgreSQL says it has put into a base backup (manual: same title). */
+/**
+ * Parses and renders `backup_manifest`, which lists the contents of a base backup (manual: "Backup
+ * Manifest Format").
+ */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type BackupWal } from './backup';
 import { type ListedFile } from './stored-list';
 
 export interface Manifest {
   readonly wal: BackupWal;
-  /** Paths from the data directory on. WAL and the manifest itself are not among them. */
+  /** Paths are relative to the data directory. WAL files and the manifest itself are not listed. */
   readonly files: readonly ListedFile[];
 }
 
-/** What a manifest says of a copy that pgswarm made itself. */
+/** The manifest data for a copy created by pgswarm. */
 export interface ManifestContent {
   readonly majorVersion: number;
   readonly systemIdentifier: string;
-  /** Paths from the data directory on. */
+  /** Paths are relative to the data directory. */
   readonly files: readonly (ListedFile & { readonly modifiedAt: Date })[];
   readonly wal: readonly BackupWal[];
 }
 
-/** Since then a manifest names the database that it belongs to. */
+/** The first major version whose manifests contain the system identifier. */
 const IDENTIFIED_SINCE = 17;
 
 interface RawManifest {
   readonly Files?: readonly {
-    /** Absent where the name is not UTF-8. */
+    /** Absent if the name is not valid UTF-8. */
     readonly Path?: string;
     readonly Size: number;
     readonly 'Checksum-Algorithm'?: string;
@@ -36,12 +39,12 @@ interface RawManifest {
   }[];
 }
 
-/** Throws when it is none. */
+/** Throws if the text is not a manifest. */
 export function parseManifest(text: string): Manifest {
   const { Files: files = [], 'WAL-Ranges': ranges = [] } = JSON.parse(text) as RawManifest;
   const [first, ...others] = ranges;
   if (first === undefined) throw new Error('the manifest names no WAL');
-  // A standby may have followed its upstream to another timeline while the backup was taken.
+  // There are several ranges if a standby switched timelines during the backup.
   const wal = others.reduce<BackupWal>((all, range) => join(all, walOf(range)), walOf(first));
   return {
     wal,
@@ -53,7 +56,7 @@ export function parseManifest(text: string): Manifest {
   };
 }
 
-/** The WAL that a copy needs, on each timeline; a manifest names it at its end. */
+/** Reads the required WAL range of each timeline from the end of a manifest. */
 export function walRangesOf(text: string): readonly BackupWal[] {
   const end = text.slice(text.lastIndexOf('"WAL-Ranges"'));
   const list = /^"WAL-Ranges":\s*(\[[^\]]*\])/.exec(end)?.[1];
@@ -61,13 +64,16 @@ export function walRangesOf(text: string): readonly BackupWal[] {
   return (JSON.parse(list) as NonNullable<RawManifest['WAL-Ranges']>).map(walOf);
 }
 
-/** All lines but the last one, which is `sealOf` them (manual: "Backup Manifest Format"). */
+/**
+ * Renders everything except the final checksum line, which `sealOf` produces (manual: "Backup
+ * Manifest Format").
+ */
 export function renderManifest(content: ManifestContent): string {
   const { majorVersion, systemIdentifier, files, wal } = content;
   const head =
     majorVersion < IDENTIFIED_SINCE
       ? '"PostgreSQL-Backup-Manifest-Version": 1'
-      : // A number of 64 bits, which JSON.stringify could not write.
+      : // JSON.stringify cannot write a 64-bit integer exactly.
         `"PostgreSQL-Backup-Manifest-Version": 2,\n"System-Identifier": ${systemIdentifier}`;
   const lines = files.map(({ path, bytes, sha256, modifiedAt }) =>
     JSON.stringify({
@@ -85,7 +91,7 @@ export function renderManifest(content: ManifestContent): string {
   return `{ ${head},\n"Files": ${list(lines)},\n"WAL-Ranges": ${list(ranges)},\n`;
 }
 
-/** The last line; the SHA-256 is that of all lines before it. */
+/** Renders the last line from the SHA-256 of all preceding lines. */
 export const sealOf = (sha256: string): string => `"Manifest-Checksum": "${sha256}"}\n`;
 
 const walOf = (range: NonNullable<RawManifest['WAL-Ranges']>[number]): BackupWal => ({

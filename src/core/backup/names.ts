@@ -1,18 +1,18 @@
-/** Names of backups and of the files in them. Some come from other machines: nothing is believed. */
+/** Backup IDs and file paths. They may come from other machines and are treated as untrusted. */
 
-/** A folder of its own, and nothing that leads elsewhere. */
+/** An ID is a single directory name, which rules out path traversal. */
 const ID = /^[0-9A-Za-z][0-9A-Za-z-]{0,62}$/;
 
 export const isBackupId = (text: string): boolean => ID.test(text);
 
-/** Whether a path, as a peer says it, stays below the folder that it is relative to. */
+/** Whether a relative path received from a peer stays inside its base directory. */
 export function isInnerPath(path: string): boolean {
   const names = path.split('/');
   return !path.includes('\0') && names.every((name) => !['', '.', '..'].includes(name));
 }
 
 /**
- * `20261121T180000Z` for a backup that begins now; `20261121T180000Z-2` where that one is taken.
+ * Returns a timestamp ID such as `20261121T180000Z`, or `20261121T180000Z-2` if that ID is taken.
  */
 export function nextBackupId(now: Date, taken: readonly string[]): string {
   const stamp = now.toISOString().replaceAll(/[-:]|\.\d+/g, '');

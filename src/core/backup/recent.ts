@@ -1,18 +1,18 @@
-/** Whether there is a backup as recent as it should be. */
+/** Detects failed and overdue backups. */
 import { type BackupResult } from './task';
 
 export interface BackupTrouble {
-  /** Stable word for the condition. */
+  /** The stable reason code of the condition. */
   readonly reason: 'BackupFailed' | 'BackupOverdue';
   readonly message: string;
 }
 
-/** A backup takes its time to find a server; a schedule that waits longer has a trouble. */
+/** The grace period for assigning a scheduled backup to a server. */
 export const OVERDUE_AFTER_MS = 60 * 60_000;
 
 /**
- * What is wrong; null: nothing. `dueAt` are the moments, ISO 8601, for which no backup has been begun
- * yet; those to come count for nothing.
+ * Returns null if there is no problem. `dueAt` lists the scheduled times (ISO 8601) for which no
+ * backup has started. Future times are ignored.
  */
 export function backupTrouble(
   last: BackupResult | null,

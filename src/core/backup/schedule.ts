@@ -1,7 +1,6 @@
 /**
- * When a schedule is due. Its expression is that of cron, by the clock of its time zone: a moment
- * that a change to summer time leaves out comes right after the change, one that is there twice
- * counts once.
+ * Evaluates cron expressions in the schedule's time zone. A time skipped by a daylight saving
+ * transition is due right after the transition, and a repeated time is due only once.
  */
 import { Cron } from 'croner';
 import { type ScheduleSpec } from '../spec/spec';
@@ -9,19 +8,22 @@ import { type ScheduleSpec } from '../spec/spec';
 export type CronTime = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
 
 export interface Due {
-  /** ISO 8601, the last moment. */
+  /** The latest occurrence, in ISO 8601. */
   readonly at: string;
-  /** How many moments there were. */
+  /** The number of occurrences. */
   readonly count: number;
 }
 
-/** A leap day comes once in eight years at worst. */
+/**
+ * The start date for testing whether a schedule is ever due. Leap days can be up to eight years
+ * apart.
+ */
 const FROM = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;
-/** More than this nobody counts. */
+/** The maximum number of occurrences that `dueBy` counts. */
 export const COUNT_MAX = 1000;
 
-/** What is wrong with an expression; null: nothing. */
+/** Returns why an expression is invalid, or null if it is valid. */
 export function whyNoSchedule(schedule: string): string | null {
   const fields = schedule.trim().split(/\s+/).length;
   if (!schedule.startsWith('@') && fields !== FIELDS) {
@@ -42,11 +44,11 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
-/** The first moment after another one; null when there is none. */
+/** The first occurrence after `after`, or null if there is none. */
 export const nextDue = (time: CronTime, after: string): string | null =>
   parsed(time).nextRun(new Date(after))?.toISOString() ?? null;
 
-/** The moments from one that is due on, up to now; null while that is still to come. */
+/** Counts the occurrences from `first` to `now`. Returns null if `first` is in the future. */
 export function dueBy(time: CronTime, first: string, now: string): Due | null {
   if (Date.parse(first) > Date.parse(now)) return null;
   const cron = parsed(time);

@@ -1,12 +1,15 @@
 /**
- * A snapshot is a copy of the data directory of a running server (manual: "Making a Base Backup Using
- * the Low-Level API"). What of it is left out, and which WAL makes it whole.
+ * Determines which files a snapshot excludes and which WAL it needs. A snapshot is a copy of a
+ * running server's data directory (manual: "Making a Base Backup Using the Low-Level API").
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { wayOf, type Lineage } from '../replication/timelines';
 import { type BackupWal } from './backup';
 
-/** Directories that PostgreSQL wants, but empty; the WAL is copied when it is known how much. */
+/**
+ * Directories that must exist but are copied empty. WAL is copied later, once the required range is
+ * known.
+ */
 const EMPTIED = [
   'pg_wal',
   'pg_replslot',
@@ -17,7 +20,10 @@ const EMPTIED = [
   'pg_stat_tmp',
   'pg_subtrans',
 ];
-/** The labels and the manifest of a copy from which this server was made are not those of this one. */
+/**
+ * Excluded files. Any label or manifest here describes the backup this server was created from, not
+ * the snapshot.
+ */
 const FILES = [
   'postmaster.pid',
   'postmaster.opts',
@@ -27,10 +33,10 @@ const FILES = [
   'postgresql.auto.conf.tmp',
   'current_logfiles.tmp',
 ];
-/** Temporary files and relations, and a cache that would be that of another moment. */
+/** Temporary files, temporary relations, and the relation cache file, which would be stale. */
 const TEMPORARY = /^(pgsql_tmp|pg_internal\.init|t\d+_\d+(_[a-z]+)?(\.\d+)?$)/;
 
-/** Whether a path, from the data directory on, is none of the copy's (basebackup.c has the same list). */
+/** Whether a path relative to the data directory is excluded. The list matches basebackup.c. */
 export function isLeftOut(path: string): boolean {
   const names = path.split('/');
   const [first = '', ...inner] = names;
@@ -38,10 +44,10 @@ export function isLeftOut(path: string): boolean {
   return FILES.includes(path) || TEMPORARY.test(names.at(-1) ?? '');
 }
 
-/** Where replay upon a copy begins. */
+/** The position at which replay of a snapshot starts. */
 export type LabelStart = Pick<BackupWal, 'timeline' | 'startLsn'>;
 
-/** From the text of `backup_label`; null when it does not say it. */
+/** Reads the start position from `backup_label`. Returns null if it is missing. */
 export function parseBackupLabel(text: string): LabelStart | null {
   const startLsn = /^START WAL LOCATION: ([0-9A-F]+\/[0-9A-F]+) /m.exec(text)?.[1];
   const timeline = /^START TIMELINE: (\d+)$/m.exec(text)?.[1];
@@ -50,8 +56,8 @@ export function parseBackupLabel(text: string): LabelStart | null {
 }
 
 /**
- * The WAL that makes a copy whole, by timeline, the oldest first: a standby may have followed its
- * upstream to another one meanwhile. null when the lineage does not come through the start.
+ * The WAL needed for consistency, as one range per timeline, oldest first. A standby can switch
+ * timelines during the copy. Returns null if the lineage does not contain the start timeline.
  */
 export function walOfCopy(
   { timeline, startLsn }: LabelStart,

@@ -4,15 +4,18 @@ import { type View } from '../situation';
 import { type BackupSummary } from './task';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
-  /** Servers whose archive volume has it; sorted. */
+  /** The servers whose archive volumes hold the backup, sorted by name. */
   readonly on: readonly string[];
   /** The servers in `on` that have not confirmed their copy recently; absent if all have. */
   readonly unconfirmedOn?: readonly string[];
-  /** When it was last compared with its manifest, where that is longest ago; copies are compared by hash. */
+  /**
+   * The oldest of the servers' last verification times. Copies are checked by hash instead of
+   * against the manifest.
+   */
   readonly verifiedAt: string | null;
-  /** What is wrong with it, and where. */
+  /** The verification error and the server that reported it. */
   readonly problem: string | null;
-  /** What was not tried of it, and why; absent: nothing. */
+  /** What verification skipped, and why. Absent if nothing was skipped. */
   readonly partly?: string;
 }
 
@@ -21,9 +24,12 @@ export interface ScheduleStatus {
   readonly schedule: string;
   readonly timeZone: string;
   readonly suspended: boolean;
-  /** ISO 8601; in the past: it waits. null: it is suspended, or not followed yet. */
+  /**
+   * ISO 8601. A past time means the backup is waiting to start. Null if the schedule is suspended
+   * or not yet tracked.
+   */
   readonly nextDueAt: string | null;
-  /** The last moment that a backup was asked for, and when that was. */
+  /** The scheduled time of the last requested backup. `lastBegunAt` is when it was requested. */
   readonly lastDueAt: string | null;
   readonly lastBegunAt: string | null;
 }

@@ -1,12 +1,12 @@
 /**
- * `files.json` of a backup: every file of it with what it must contain, so that a copy can be
- * compared with what was written, and not with what a disk may have made of it since.
+ * A backup's `files.json` lists every file with its size and checksum. Copies are verified against
+ * this list because the source files may have been corrupted since they were written.
  */
 import { whyTooNew } from '../format-version';
 import { isInnerPath } from './names';
 
 export interface ListedFile {
-  /** From the backup's folder on. */
+  /** Relative to the backup directory. */
   readonly path: string;
   readonly bytes: number;
   /** In hexadecimal. */
@@ -14,7 +14,7 @@ export interface ListedFile {
 }
 
 export interface StoredList {
-  /** Without a file in them they would be missing in a copy, and PostgreSQL wants them. */
+  /** Listed so that copies include the empty directories that PostgreSQL requires. */
   readonly directories: readonly string[];
   readonly files: readonly ListedFile[];
 }
@@ -24,7 +24,9 @@ export type ListScope = 'all' | 'metadata';
 
 const SHA256 = /^[0-9a-f]{64}$/;
 
-/** A list as it was read or received; a text says what is wrong with it. */
+/**
+ * Validates a list read from disk or received from a peer. Returns the list, or an error message.
+ */
 export function parseStoredList(value: unknown): StoredList | string {
   const because = whyTooNew(value);
   if (because !== null) return because;
@@ -38,7 +40,7 @@ export function parseStoredList(value: unknown): StoredList | string {
   return { directories: directories as readonly string[], files };
 }
 
-/** The same of the text of `files.json`. */
+/** Like `parseStoredList`, but takes the text of `files.json`. */
 export function readStoredList(text: string): StoredList | string {
   try {
     return parseStoredList(JSON.parse(text));

@@ -1,47 +1,47 @@
 /**
- * A backup that a person or a schedule asks for, on its way: asked for, given to a server, done. One
- * at a time in a cluster; whoever leads goes on with it.
+ * The lifecycle of a manual or scheduled backup: requested, assigned to a server, finished. A
+ * cluster runs one backup at a time, and the task survives a change of leading operator.
  */
 import { type BackupMethod, type BackupOrder, type CataloguedBackup } from './backup';
 
-/** What is asked for; who does it is decided when it begins. */
+/** A request for a backup. The server is chosen when the backup starts. */
 export interface BackupRequest {
   readonly method: BackupMethod;
-  /** Only what has changed since the newest backup on the server that takes it. */
+  /** Stores only the changes since the newest backup on the chosen server. */
   readonly incremental: boolean;
   readonly format: BackupOrder['format'];
   readonly bytesPerSecondMax: number | null;
-  /** null: a standby if there is one. */
+  /** If null, a standby is preferred. */
   readonly server: string | null;
   readonly by: string;
   /** ISO 8601. */
   readonly at: string;
 }
 
-/** In the cluster's record. */
+/** Stored in the state record. */
 export interface BackupTask {
   readonly request: BackupRequest;
-  /** null: not begun. */
+  /** Null until the backup starts. */
   readonly begun: { readonly server: string; readonly order: BackupOrder } | null;
 }
 
-/** How the last one ended. */
+/** The outcome of the last backup. */
 export interface BackupResult {
   readonly id: string;
   readonly server: string;
   /** ISO 8601. */
   readonly at: string;
-  /** null: it is there, and what is in it was compared with its manifest. */
+  /** Null if the backup was stored and verified. */
   readonly problem: string | null;
-  /** A person did not want it any more; absent: nobody has said so. */
+  /** Set if a user cancelled the backup. */
   readonly isCalledOff?: true;
 }
 
-/** What an instance says of the order that it was given. */
+/** An instance manager's progress on a backup order. */
 export interface BackupWork {
   readonly id: string;
   readonly state: 'running' | 'done' | 'failed';
-  /** `taking it: 40 %`, `checking it`; why it failed. */
+  /** Progress text for the user, or the error message. */
   readonly words: string;
 }
 
@@ -51,7 +51,7 @@ export interface BackupSummary extends Pick<
   | ('id' | 'method' | 'parent' | 'format' | 'compression' | 'server' | 'wal')
   | ('startedAt' | 'stoppedAt' | 'bytes' | 'because' | 'verification' | 'isUnverified')
 > {
-  /** `kept because …`; null: not judged yet. */
+  /** The retention decision as text, or null if not yet evaluated. */
   readonly retention: string | null;
 }
 
