@@ -1,9 +1,10 @@
-/** The image that PostgreSQL comes from when it is not installed anew: `pgswarm image build --from`. */
+/** Inspects the base image that provides PostgreSQL for `pgswarm image build --from`. */
 import { withoutDigest } from '../swarm/image-name';
 
 /**
- * Major version of the PostgreSQL in an image, by the variables of its containers: `PG_MAJOR` in the
- * official image and those made from it, else the folder of its programs in PATH. null: they do not say.
+ * Detects an image's PostgreSQL major version from its environment. Uses `PG_MAJOR`, set by the
+ * official image and its derivatives, or else the binary directory in PATH. Returns null if neither
+ * is present.
  */
 export function postgresIn(environment: readonly string[]): number | null {
   const text = environment.join('\n');
@@ -12,8 +13,8 @@ export function postgresIn(environment: readonly string[]): number | null {
 }
 
 /**
- * What tells an image apart that was made from this one: `postgis-3.5` for `postgis/postgis:17-3.5`. The
- * version of PostgreSQL is in the name already.
+ * The suffix that identifies the base in a derived image's name, such as `postgis-3.5` for
+ * `postgis/postgis:17-3.5`. It omits the PostgreSQL version, which the name already contains.
  */
 export function nameOfBase(image: string, postgres: number): string {
   const [name = '', tag = ''] = (withoutDigest(image).split('/').at(-1) ?? '').split(':');

@@ -1,8 +1,8 @@
-/** Where the Docker of another node is. */
+/** Resolves the address of another node's Docker daemon. */
 
 /**
- * `n2` and `ada@n2` are reached over SSH, as whoever this one is reached as; a whole address, like
- * `tcp://n2:2376`, is taken as it is.
+ * `n2` and `ada@n2` become SSH addresses, with the user defaulting to the one in `own`. A full URL
+ * such as `tcp://n2:2376` is returned unchanged.
  */
 export function addressOfHost(host: string, own: string): string {
   if (host.includes('://')) return host;

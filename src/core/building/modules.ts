@@ -1,21 +1,21 @@
 /**
- * Where the packages that the program needs go in the image. npm may have put them into the program's own
- * folder, beside it, or elsewhere behind links; in the image each is where Node finds the same one.
+ * Lays out the program's dependencies in the image. npm may have installed them nested, hoisted or
+ * symlinked. The layout ensures that Node resolves each import to the same package in the image.
  */
 
 export interface Package {
   readonly folder: string;
-  /** Names of the packages without which it does not work. */
+  /** The names of the required dependencies. */
   readonly needs: readonly string[];
 }
 
 export interface PlacedPackage {
-  /** In the image, relative to the program. */
+  /** The path in the image, relative to the program. */
   readonly path: string;
   readonly folder: string;
 }
 
-/** `find` gives the package that Node would load under a name from a folder. */
+/** `find` resolves a package name from a directory as Node would. */
 export function placePackages(
   program: Package,
   find: (name: string, from: string) => Package,
@@ -27,7 +27,7 @@ export function placePackages(
       const needed = find(name, user.folder);
       const seen = visibleFrom(at, name, places);
       if (seen === needed.folder) continue;
-      // At the top for all, or for this one alone where the others have another version.
+      // Hoist the package to the top level, or nest it if a different version is already visible.
       const path = `${seen === undefined ? '' : at}${MODULES}${name}`;
       places.set(path, needed.folder);
       users.push({ at: `${path}/`, user: needed });
@@ -38,7 +38,7 @@ export function placePackages(
 
 const MODULES = 'node_modules/';
 
-/** Node looks into the `node_modules` of every folder on the way up. */
+/** Node searches `node_modules` in every ancestor directory. */
 function visibleFrom(
   at: string,
   name: string,

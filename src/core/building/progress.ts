@@ -1,20 +1,20 @@
-/** What Docker tells while it builds, fetches, sends or loads an image, in words for people. */
+/** Formats Docker's progress messages for image builds, pulls, pushes and loads. */
 
 /** Docker API, `BuildInfo`, `CreateImageInfo` and `PushImageInfo`. */
 export interface DockerMessage {
-  /** What a build prints. */
+  /** Build output. */
   readonly stream?: string;
   readonly status?: string;
-  /** Of a layer. */
+  /** The layer ID. */
   readonly id?: string;
   readonly progressDetail?: { readonly current?: number; readonly total?: number } | null;
   readonly error?: string;
 }
 
-/** What is known of the layers that are on their way, in bytes. */
+/** The transfer progress of each layer, in bytes. */
 export type Layers = ReadonlyMap<string, { readonly done: number; readonly all: number }>;
 
-/** `Step 3/17 : RUN apt-get update`, as a build begins each of its steps. */
+/** Matches the first line of a build step, such as `Step 3/17 : RUN apt-get update`. */
 const STEP = /^Step (\d+)\/(\d+) : (.*)/;
 const STEP_WIDTH = 60;
 
@@ -28,7 +28,7 @@ export function stepIn({ stream = '' }: DockerMessage): string | null {
 
 const MOVING: readonly string[] = ['Downloading', 'Pushing'];
 
-/** With what this message says of a layer. */
+/** Updates a layer's progress from a message. */
 export function withLayer(layers: Layers, message: DockerMessage): Layers {
   const { id, status = '', progressDetail } = message;
   if (id === undefined || !MOVING.includes(status)) return layers;
@@ -38,7 +38,7 @@ export function withLayer(layers: Layers, message: DockerMessage): Layers {
 
 const MEGABYTE = 1e6;
 
-/** null: nothing is on its way. */
+/** Returns null if no transfer has started. */
 export function amountOf(layers: Layers): string | null {
   const sum = (key: 'done' | 'all'): number =>
     Math.round([...layers.values()].reduce((total, each) => total + each[key], 0) / MEGABYTE);

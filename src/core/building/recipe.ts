@@ -1,16 +1,16 @@
-/** Of which files the Dockerfile of an image is made, and what the build is told. */
+/** Selects the Dockerfile fragments and build arguments for an image. */
 
 import { type PostgresVersion } from '../spec/spec';
 
-/** Those that a cluster's file can name. */
+/** The major versions that a cluster file may specify. */
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
 
-/** With PostgreSQL installed on Debian, or with the PostgreSQL of another image. */
+/** PostgreSQL is either installed from packages on Debian or provided by a base image. */
 export type Recipe =
   | { readonly kind: 'packages'; readonly postgres: number }
   | { readonly kind: 'image'; readonly postgres: number; readonly from: string };
 
-/** In manifests/image: how PostgreSQL gets there, then the program on top of it. */
+/** Fragments in manifests/image. The first provides PostgreSQL and the second adds pgswarm. */
 export const dockerfileParts = ({ kind }: Pick<Recipe, 'kind'>): readonly string[] => [
   `${kind}.Dockerfile`,
   'program.Dockerfile',
