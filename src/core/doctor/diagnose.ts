@@ -1,4 +1,4 @@
-/** Every point at which a Swarm is looked at, as a table; each says which answers it needs. */
+/** The table of `pgswarm doctor` checks. Each check declares the inputs it needs. */
 import { findDisk, findLogs } from './disks';
 import { findClock, findConfinement, silence, swarmTrouble } from './engine';
 import { type Answers, type Examined } from './examined';
@@ -11,17 +11,17 @@ import { findPorts } from './ports';
 import { findOverlaps } from './subnets';
 
 interface Point {
-  /** What is not known without its answers: `the number of managers`. */
+  /** The subject reported as unknown if an input is missing, such as `the number of managers`. */
   readonly about: string;
   readonly look: (examined: Examined) => Looked;
 }
 
 type Looked =
   | { readonly findings: readonly DoctorFinding[] }
-  /** Why an answer is missing; null: that is told already. */
+  /** Why an input is missing, or null if the cause is already reported. */
   | { readonly unknown: string | null };
 
-/** `find` is only asked when everything that it needs was answered. */
+/** Defines a check. `find` runs only if all required inputs are available. */
 function point<Question extends keyof Answers>(
   about: string,
   needs: readonly Question[],
@@ -70,7 +70,7 @@ const POINTS: readonly Point[] = [
   point('whether the nodes are alike', ['nodes'], findDifferences),
 ];
 
-/** The worst first. */
+/** Runs all checks and returns the findings, most severe first. */
 export function diagnose(examined: Examined): readonly DoctorFinding[] {
   if ('unknown' in examined.engine) return [silence(examined.engine.unknown ?? '')];
   const looked = POINTS.map(({ about, look }) => ({ about, result: look(examined) }));
@@ -78,7 +78,7 @@ export function diagnose(examined: Examined): readonly DoctorFinding[] {
   const missing = looked.flatMap(({ about, result }) =>
     'unknown' in result && result.unknown !== null ? [{ about, because: result.unknown }] : [],
   );
-  // One reason keeps many things from being known.
+  // Group by cause, because one failure can prevent many checks.
   const reasons = [...new Set(missing.map(({ because }) => because))];
   const unanswered = reasons.map((because) =>
     unansweredFor(
@@ -91,7 +91,7 @@ export function diagnose(examined: Examined): readonly DoctorFinding[] {
   );
 }
 
-/** Operators and commands ask the same: without an answer they do not work either. */
+/** This is an error because the operators and the CLI depend on the same Docker requests. */
 const unansweredFor = (because: string, abouts: readonly string[]): DoctorFinding => ({
   severity: 'error',
   code: 'NotAnswered',

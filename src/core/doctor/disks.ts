@@ -1,4 +1,4 @@
-/** The disk on which the volumes are, and what fills it beside them. */
+/** Checks free disk space for volumes, and the container logs that share the disk. */
 import { describeSpace, spaceOf } from '../disk-space';
 import {
   type ContainerExamined,
@@ -8,7 +8,7 @@ import {
 } from './examined';
 import { listed, type DoctorFinding } from './finding';
 
-/** The driver that keeps everything unless it is told otherwise; it is Docker's default. */
+/** Docker's default logging driver, which has no size limit unless one is configured. */
 const ENDLESS_DRIVER = 'json-file';
 
 const REMEDY =
@@ -19,7 +19,7 @@ const WHY =
 const isEndless = ({ driver, sizeMax }: LogExamined): boolean =>
   driver === ENDLESS_DRIVER && (sizeMax === null || Number.parseInt(sizeMax) <= 0);
 
-/** `docker info` names the driver without its options; a container has both. */
+/** Inspects containers, because `docker info` reports the logging driver without its options. */
 export function findLogs({
   engine: { hostname, loggingDriver },
   containers,

@@ -1,23 +1,23 @@
-/** The Docker that is asked: whether it answers for a Swarm, and what it is like. */
+/** Checks the Swarm membership and configuration of the connected Docker daemon. */
 import { type EngineSeen, type OperatorExamined } from './examined';
 import { listed, type DoctorFinding } from './finding';
 
-/** The first one that speaks version 1.41 of Docker's API. */
+/** The first release that supports Docker API 1.41. */
 export const ENGINE_VERSION_MIN = '20.10';
 
-/** Nothing is known of a Docker that does not answer its first question. */
+/** The only finding if the initial request to Docker fails. */
 export const silence = (because: string): DoctorFinding => ({
   severity: 'error',
   code: 'DockerSilent',
   what: 'Docker cannot be asked, so nothing is known of the Swarm.',
   why: because,
-  // So says a Docker that is older than what is asked of it.
+  // Docker returns this error if it does not support the requested API version.
   remedy: /client version \S+ is too new/.test(because)
     ? `Update Docker: pgswarm needs ${ENGINE_VERSION_MIN} or later.`
     : null,
 });
 
-/** Why nothing can be asked of the Swarm; null when it can. */
+/** Returns why the Swarm cannot be queried, or null if it can. */
 export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
   const { hostname, swarmState, isManager, swarmError, managers } = engine;
   const trouble = (code: string, what: string, why: string, remedy: string): DoctorFinding => ({
@@ -71,7 +71,7 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
   return null;
 }
 
-/** Two clocks that differ by less are taken for the same. */
+/** Clock skew below this threshold is ignored. */
 const CLOCKS_DIFFER_MS = 5_000;
 
 export function findClock({ engine }: { readonly engine: EngineSeen }): DoctorFinding[] {
@@ -89,7 +89,7 @@ export function findClock({ engine }: { readonly engine: EngineSeen }): DoctorFi
   ];
 }
 
-// ── how containers are confined ──────────────────────────────────────────────────────────────
+// ── container confinement ────────────────────────────────────────────────────────────────────
 
 interface Confined {
   readonly engine: EngineSeen;
@@ -98,7 +98,10 @@ interface Confined {
 
 const SOCKET = '/var/run/docker.sock';
 
-/** An operator that answers from this node has Docker's socket, whatever speaks against it. */
+/**
+ * A responding operator on this node proves that the Docker socket is accessible despite any
+ * confinement.
+ */
 export function findConfinement({ engine, operator }: Confined): DoctorFinding[] {
   const { hostname } = engine;
   const options = new Set(engine.securityOptions.flatMap((option) => option.split(',')));

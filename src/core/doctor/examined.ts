@@ -1,9 +1,14 @@
-/** What `pgswarm doctor` has seen, as plain data. A question without an answer is unknown, never fine. */
+/**
+ * The data collected by `pgswarm doctor`. A failed query is treated as unknown, never as healthy.
+ */
 import { type VolumeSeen } from '../disk-space';
 import { type NetworkSeen, type NodeSeen } from '../observation';
 import { type Spec } from '../spec/spec';
 
-/** What was answered, or why nothing was; null: nobody asked, because of an error that is told. */
+/**
+ * A query's result or error. A null error means it was skipped because of a failure that is already
+ * reported.
+ */
 export type Answer<T> = { readonly value: T } | { readonly unknown: string | null };
 
 export type Examined = { readonly [Question in keyof Answers]: Answer<Answers[Question]> };
@@ -14,31 +19,32 @@ export interface Answers {
   readonly networks: readonly NetworkExamined[];
   readonly services: readonly ServiceExamined[];
   readonly tasks: readonly TaskExamined[];
-  /** Of every cluster that was applied. */
+  /** The specs of all applied clusters. */
   readonly clusters: readonly Spec[];
-  /** Those that run on this Docker's node, Swarm's and others. */
+  /** All running containers on the connected node, including those not managed by Swarm. */
   readonly containers: readonly ContainerExamined[];
   readonly operator: OperatorExamined;
-  /** null: this program does not run on the node whose Docker it asks. */
+  /** Null if the CLI does not run on the connected node. */
   readonly machine: MachineExamined | null;
 }
 
-/** The Docker that is asked, by its own words (`GET /info`). */
+/** The connected Docker daemon, from `GET /info`. */
 export interface EngineSeen {
   readonly nodeId: string;
   readonly hostname: string;
   /** `inactive`, `pending`, `active`, `error`, `locked`. */
   readonly swarmState: string;
-  /** Whether it answers for the Swarm. */
   readonly isManager: boolean;
-  /** What keeps it from doing so. */
+  /** The error that prevents the daemon from serving Swarm requests. */
   readonly swarmError: string | null;
-  /** `host:port` of the managers that it knows. */
+  /** The `host:port` of each known manager. */
   readonly managers: readonly string[];
   /** `name=seccomp,profile=builtin`, `name=rootless`, … */
   readonly securityOptions: readonly string[];
   readonly loggingDriver: string;
-  /** How far its clock is ahead of this machine's at least, in milliseconds; null: not known. */
+  /**
+   * A lower bound on how far the daemon's clock is ahead of the local clock, or null if unknown.
+   */
   readonly clockAheadMs: number | null;
 }
 
@@ -51,31 +57,31 @@ export interface NodeExamined extends NodeSeen {
 }
 
 export interface NetworkExamined extends NetworkSeen {
-  /** Only on this Docker's node. */
+  /** The network exists only on the connected node. */
   readonly isLocal: boolean;
-  /** As it was told; null: Docker's own, 1500. */
+  /** The configured MTU, or null for Docker's default of 1500. */
   readonly mtu: number | null;
 }
 
 export interface ServiceExamined {
   readonly id: string;
   readonly name: string;
-  /** The cluster that it is a server of. */
+  /** The cluster name, if the service is a server. */
   readonly cluster: string | null;
   readonly image: string;
-  /** Whether its containers are pgswarm's operators, whatever it is called. */
+  /** Whether the service runs pgswarm operators, regardless of its name. */
   readonly isOperator: boolean;
-  /** Swarm is replacing its containers. */
+  /** Swarm is replacing the service's containers. */
   readonly isUpdating: boolean;
-  /** Whether they have the key that all operators share. */
+  /** Whether the service has the root key that all operators share. */
   readonly hasRootKey: boolean;
   readonly ports: readonly PublishedPort[];
 }
 
-/** Of TCP: PostgreSQL has no other. */
+/** A published TCP port. Other protocols cannot conflict with PostgreSQL. */
 export interface PublishedPort {
   readonly port: number;
-  /** `host`: on the nodes of its tasks alone; `ingress`: on every node. */
+  /** `host` publishes only on the nodes that run a task; `ingress` publishes on every node. */
   readonly mode: string;
 }
 
@@ -91,35 +97,35 @@ export interface TaskExamined {
 
 export interface ContainerExamined {
   readonly name: string;
-  /** The service that it belongs to. */
+  /** The Swarm service that owns the container. */
   readonly service: string | null;
-  /** Ports of the node that it publishes by TCP. */
+  /** The TCP ports published on the node. */
   readonly ports: readonly number[];
-  /** null: it is not pgswarm's, and was not asked. */
+  /** Null for containers outside pgswarm, which are not inspected. */
   readonly log: LogExamined | null;
 }
 
 export interface LogExamined {
   readonly driver: string;
-  /** The option `max-size`. */
+  /** The `max-size` option. */
   readonly sizeMax: string | null;
 }
 
 export type OperatorExamined =
-  /** None runs on this Docker's node, so that none can be asked. */
+  /** No operator runs on the connected node, so none can be queried. */
   | { readonly kind: 'absent' }
   | { readonly kind: 'silent'; readonly because: string }
   | {
       readonly kind: 'answers';
-      /** The leading one's; null: it is from before operators could say. */
+      /** The leading operator's version, or null if it is too old to report one. */
       readonly version: string | null;
-      /** This program's own. */
+      /** The CLI's version. */
       readonly versionHere: string;
     };
 
 export interface MachineExamined {
-  /** Of the interface with the node's address in the Swarm. */
+  /** The network interface that has the node's Swarm address. */
   readonly link: { readonly name: string; readonly mtu: number } | null;
-  /** Where Docker keeps volumes, images and logs. */
+  /** The disk that holds Docker's volumes, images and logs. */
   readonly disk: (Omit<VolumeSeen, 'bytesPerSecond'> & { readonly folder: string }) | null;
 }

@@ -1,21 +1,24 @@
-/** What `pgswarm doctor` says of a Swarm: one thing, why it matters, and what to do. */
+/** A finding of `pgswarm doctor`: an observation, its impact and a remedy. */
 
-/** pgswarm or a cluster does not work; it works, with a risk; it only wants to be known. */
+/**
+ * An error prevents pgswarm or a cluster from working, a warning is a risk, and a note is
+ * informational.
+ */
 export type Severity = 'error' | 'warning' | 'note';
 
 export interface DoctorFinding {
   readonly severity: Severity;
-  /** Stable word in CamelCase. */
+  /** A stable CamelCase identifier. */
   readonly code: string;
-  /** A sentence: what is so. */
+  /** The observation, as a sentence. */
   readonly what: string;
-  /** What it means for pgswarm. */
+  /** The impact on pgswarm. */
   readonly why: string;
-  /** What to do; null where the reason says it. */
+  /** The suggested fix, or null if `why` already covers it. */
   readonly remedy: string | null;
 }
 
-/** The worst first. */
+/** Most severe first. */
 export const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note'];
 
 /** `n1`, `n1 and n2`, `n1, n2 and n3`. */
@@ -24,6 +27,6 @@ export function listed(names: readonly string[]): string {
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
-/** `is` or `are`, `node` or `nodes`: the word for so many. */
+/** Chooses the singular or plural form for a count. */
 export const forNumber = (number: number, one: string, many: string): string =>
   number === 1 ? one : many;

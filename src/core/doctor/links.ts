@@ -1,10 +1,10 @@
-/** Whether packets of the overlay networks fit into those of the network below. */
+/** Checks that overlay network packets fit the MTU of the underlying network. */
 import { CONTROL_NETWORK, networkName } from '../names';
 import { type Spec } from '../spec/spec';
 import { type EngineSeen, type MachineExamined, type NetworkExamined } from './examined';
 import { listed, type DoctorFinding } from './finding';
 
-/** What Docker takes the network below an overlay network to carry (`com.docker.network.driver.mtu`). */
+/** The underlying MTU that Docker assumes by default (`com.docker.network.driver.mtu`). */
 const MTU_ASSUMED = 1500;
 
 export function findNarrowLink({

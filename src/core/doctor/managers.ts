@@ -1,4 +1,4 @@
-/** The managers: how many of them may be lost, and on which of them operators run. */
+/** Checks the fault tolerance of the Swarm managers and whether they can run operators. */
 import { badlyPlacedLead } from '../failover/swarm-lead';
 import { type Spec } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
@@ -13,7 +13,7 @@ const managersOf = ({ nodes }: Nodes): readonly NodeExamined[] =>
   nodes.filter(({ isManager }) => isManager);
 const namesOf = (nodes: readonly NodeExamined[]): readonly string[] =>
   nodes.map(({ hostname }) => hostname);
-/** Raft needs more than half of all that belong to it, whether they are up or not. */
+/** The Raft quorum is a majority of all members, including those that are down. */
 const majorityOf = (number: number): number => Math.floor(number / 2) + 1;
 
 export function findManagerNumber(seen: Nodes): DoctorFinding[] {
@@ -50,7 +50,7 @@ const single = (seen: Nodes, managers: readonly string[]): DoctorFinding => ({
   remedy: `Three managers survive the loss of one: make two more nodes managers${promotion(seen, 2)}.`,
 });
 
-/** The command with nodes that could be promoted, or the way to more nodes. */
+/** Suggests a command to promote workers, or to join new nodes if there are too few. */
 function promotion({ nodes }: Nodes, wanted: number): string {
   const able = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
   return able.length < wanted
@@ -78,7 +78,7 @@ export function findUnreachable(seen: Nodes): DoctorFinding[] {
   ];
 }
 
-/** By the primaries that are declared. */
+/** Uses the primaries declared in the specs, which may differ from the current ones. */
 export function findSwarmLead({
   nodes,
   clusters,
@@ -102,11 +102,11 @@ export function findSwarmLead({
   ];
 }
 
-// ── where operators run ──────────────────────────────────────────────────────────────────────
+// ── operator placement ───────────────────────────────────────────────────────────────────────
 
 const IDLE: Readonly<Record<string, string>> = { drain: 'drained', pause: 'paused' };
 
-/** Swarm gives no new task to a node that is not active, not even one of a global service. */
+/** Swarm schedules new tasks only on active nodes, even for global services. */
 export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }): DoctorFinding[] {
   const managers = managersOf(seen);
   const idle = managers.filter(({ availability }) => availability !== 'active');

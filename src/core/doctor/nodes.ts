@@ -1,4 +1,4 @@
-/** All nodes: which are away, which are taken for each other, and how they differ. */
+/** Checks for unavailable nodes, duplicate host names and differences between nodes. */
 import { resolveNode } from '../swarm/nodes';
 import { type Spec } from '../spec/spec';
 import { isLaterVersion } from '../versions';
@@ -12,7 +12,7 @@ interface Nodes {
 
 const isReady = ({ state }: NodeExamined): boolean => state === 'ready';
 
-/** Entries by host name, those that have one in common. */
+/** Groups of nodes that share a host name. */
 const namesakes = ({ nodes }: Nodes): readonly (readonly NodeExamined[])[] =>
   [...new Set(nodes.map(({ hostname }) => hostname))]
     .map((name) => nodes.filter(({ hostname }) => hostname === name))
@@ -43,7 +43,7 @@ export function findNamesakes(seen: Nodes): DoctorFinding[] {
   });
 }
 
-/** Managers that are away are the Raft's trouble, and are told there. */
+/** Excludes unreachable managers, which `findUnreachable` reports. */
 export function findAway(seen: Nodes): DoctorFinding[] {
   const double = new Set(namesakes(seen).flat());
   const away = seen.nodes.filter(
@@ -62,7 +62,7 @@ export function findAway(seen: Nodes): DoctorFinding[] {
   ];
 }
 
-// ── the nodes of servers ─────────────────────────────────────────────────────────────────────
+// ── server placement ─────────────────────────────────────────────────────────────────────────
 
 export function findHomeless({
   nodes,
@@ -83,7 +83,7 @@ export function findHomeless({
         ];
       }
       const node = nodes.find(({ id }) => id === found.nodeId);
-      // That a node is down is told of the node.
+      // A node that is down has its own finding.
       if (node === undefined || !isReady(node) || node.availability === 'active') return [];
       return [idleHome(`${name} of ${cluster}`, node)];
     }),
@@ -101,9 +101,9 @@ const idleHome = (server: string, { hostname, availability }: NodeExamined): Doc
   remedy: `\`docker node update --availability active ${hostname}\`, when the maintenance is over.`,
 });
 
-// ── what differs ─────────────────────────────────────────────────────────────────────────────
+// ── version and platform differences ─────────────────────────────────────────────────────────
 
-/** `24.0.7 on n1, 29.1.3 on n2 and n3`; null when all have the same. */
+/** Returns text such as `24.0.7 on n1, 29.1.3 on n2 and n3`, or null if all values are equal. */
 function differing(
   nodes: readonly NodeExamined[],
   valueOf: (node: NodeExamined) => string | null,
@@ -118,7 +118,7 @@ function differing(
     .join(', ');
 }
 
-/** Releases of one year are no matter. */
+/** Only differences in the major version count. */
 const areFarApart = (nodes: readonly NodeExamined[]): boolean =>
   new Set(nodes.flatMap(({ engineVersion }) => engineVersion?.split('.')[0] ?? [])).size > 1;
 

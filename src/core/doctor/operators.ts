@@ -1,4 +1,4 @@
-/** pgswarm itself: whether its operators run where they should, and whether nodes have its image. */
+/** Checks that operators run on the expected nodes and that nodes have the required images. */
 import { isLocal, loginFor, withoutDigest } from '../swarm/image-name';
 import { OPERATOR_SERVICE } from '../names';
 import { type Spec } from '../spec/spec';
@@ -39,14 +39,14 @@ export function findOperators(seen: Seen): DoctorFinding[] {
   ];
 }
 
-/** `pgswarm:0.1.0 on n1`, for each image that an operator runs from. */
+/** Describes each running operator image, for example `pgswarm:0.1.0 on n1`. */
 function imagesOf({ nodes, tasks }: Seen, { id }: ServiceExamined): readonly string[] {
   const running = tasks.filter(({ serviceId, state }) => serviceId === id && state === 'running');
   const images = [...new Set(running.map(({ image }) => image))].toSorted();
   return images.map((image) => {
     const places = running.filter((task) => task.image === image).map(({ nodeId }) => nodeId);
     const names = nodes.filter((node) => places.includes(node.id)).map(({ hostname }) => hostname);
-    // The digest tells two images of one name apart.
+    // Keep a digest prefix to distinguish images with the same name.
     return `${image.replace(/(@sha256:.{12}).*/, '$1')} on ${listed(names)}`;
   });
 }
@@ -124,7 +124,10 @@ function bringImage(image: string): string {
     : `If its registry is private: \`${loginFor(image)}\`, then \`${INSTALL}\`. Without a registry: ${load}.`;
 }
 
-/** The state of the newest task there, with the last error that there was; null when it runs, or never was. */
+/**
+ * The state of the newest task on a node, with the latest error. Null if that task is running or
+ * there is none.
+ */
 function troubleOf(
   tasks: readonly TaskExamined[],
   { id }: ServiceExamined,
@@ -139,7 +142,7 @@ function troubleOf(
   return error === null ? newest.state : `${newest.state}, ${error}`;
 }
 
-/** Servers whose containers do not start, as those of a node without the image. */
+/** Finds servers whose containers fail to start, for example because the node lacks the image. */
 export function findStuckServers({
   services,
   tasks,
@@ -156,7 +159,7 @@ export function findStuckServers({
             ['ready', 'running'].includes(task.desiredState),
         );
         const trouble = isWanted && state === 'ready' ? troubleOf(tasks, service, id) : null;
-        // Without an error it is on its way.
+        // A task without an error is still starting.
         if (trouble?.includes(', ') !== true) return [];
         return [
           {
@@ -173,9 +176,11 @@ export function findStuckServers({
     );
 }
 
-// ── what the operators say ───────────────────────────────────────────────────────────────────
+// ── operator responses ───────────────────────────────────────────────────────────────────────
 
-/** Without the root key they all restart once: until then one does not know the other. */
+/**
+ * Operators restart once to receive the root key, and cannot authenticate each other until then.
+ */
 const isStarting = ({ isUpdating, hasRootKey }: ServiceExamined): boolean =>
   isUpdating || !hasRootKey;
 

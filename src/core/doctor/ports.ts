@@ -1,4 +1,4 @@
-/** The ports that servers publish on their nodes, against those that something else has there. */
+/** Checks for conflicts between server ports and other ports published on the same nodes. */
 import { DEFAULTS } from '../spec/generated';
 import { serviceName } from '../names';
 import { resolveNode } from '../swarm/nodes';
@@ -21,14 +21,14 @@ interface Seen {
   readonly clusters: readonly Spec[];
 }
 
-/** Something that publishes a port. */
+/** A service or container that publishes a port. */
 interface Holder {
-  /** `the service web` */
+  /** A display name, such as `the service web`. */
   readonly name: string;
-  /** null: it is no service. */
+  /** Null for a standalone container. */
   readonly service: string | null;
   readonly port: number;
-  /** null: on every node, by the ingress mesh. */
+  /** Null if the ingress routing mesh publishes the port on every node. */
   readonly nodeIds: readonly string[] | null;
 }
 
@@ -80,7 +80,7 @@ export function findPorts(seen: Seen): DoctorFinding[] {
   );
 }
 
-/** Before there is a cluster: the port that its servers will want. */
+/** Checks the default server port when no cluster exists yet. */
 const findDefaultPort = (holders: readonly Holder[]): DoctorFinding[] =>
   holders
     .filter(({ port }) => port === DEFAULTS.servers.port)

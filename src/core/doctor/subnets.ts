@@ -1,4 +1,4 @@
-/** The subnets that pgswarm uses, against all others that Docker knows, and the nodes' addresses. */
+/** Checks pgswarm's subnets for overlaps with other Docker networks and with node addresses. */
 import { freeSubnet, subnetsIn, takenSubnets, type Around, type Taken } from '../spec/free-subnet';
 import { CONTROL_NETWORK, networkName } from '../names';
 import { type Spec } from '../spec/spec';
@@ -13,13 +13,13 @@ interface Seen {
 }
 
 interface Own {
-  /** Of the network. */
+  /** The network name. */
   readonly name: string;
-  /** null: the operators' network. */
+  /** Null for the operators' network. */
   readonly cluster: string | null;
-  /** What it has, or is to have. */
+  /** The actual subnet, or the declared one if the network does not exist yet. */
   readonly subnet: string;
-  /** Swarm cannot change the subnet of a network that exists. */
+  /** Whether the network exists. If so, Swarm cannot change its subnet. */
   readonly isMade: boolean;
 }
 
@@ -45,7 +45,7 @@ export function findOverlaps(seen: Seen): DoctorFinding[] {
   const free = freeSubnet(takenBeside(ours, { nodes, networks }), { nodes });
   return ours.flatMap((own, index) => {
     const names = ours.slice(index).map(({ name }) => name);
-    // Two of ours are told once, by the later one: it is the one to be moved.
+    // Report an overlap between two pgswarm networks only for the later one, which should be moved.
     const others = networks.filter(({ name }) => !names.includes(name));
     const rivals = takenBeside(ours.slice(0, index), { nodes, networks: others });
     return [
@@ -66,7 +66,7 @@ const takenBeside = (ours: readonly Own[], around: Around): readonly Taken[] =>
     around,
   );
 
-/** In the words in which `pgswarm apply` refuses it. */
+/** Uses the same wording as the error from `pgswarm apply`. */
 const overlap = (own: Own, rival: Taken, free: string): DoctorFinding => ({
   severity: 'error',
   code: 'SubnetsOverlap',
@@ -79,7 +79,7 @@ const overlap = (own: Own, rival: Taken, free: string): DoctorFinding => ({
     : moving(own, free),
 });
 
-/** What a container sends to such a node stays in the overlay network. */
+/** Packets from a container to a node address inside the subnet never leave the overlay network. */
 function nodesWithin(
   own: Own,
   nodes: readonly NodeExamined[],
