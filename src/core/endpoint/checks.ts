@@ -1,11 +1,11 @@
-/** What a schema cannot say of `spec.endpoint`. */
+/** Validation of `spec.endpoint` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
 import { errorAt, quoted, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 import { endpointServiceName } from '../names';
 import { translateHba } from './hba';
 
-/** Swarm refuses the name of a service that is longer (a DNS label). */
+/** Swarm limits service names to the length of a DNS label. */
 const SERVICE_NAME_LENGTH_MAX = 63;
 
 export function checkEndpoint(
@@ -19,7 +19,7 @@ export function checkEndpoint(
     servers.map((server) => [server?.port ?? DEFAULTS.servers.port, server?.name ?? 'a server']),
   );
   const taken = (path: string, wanted: number | undefined): Finding[] => {
-    // On other nodes the port may be free.
+    // With explicit `endpoint.nodes`, the port may be free on those nodes.
     const owner =
       wanted === undefined || endpoint.nodes !== undefined ? undefined : ports.get(wanted);
     if (owner === undefined) return [];

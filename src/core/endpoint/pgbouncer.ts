@@ -1,37 +1,38 @@
-/** The configuration of PgBouncer (its manual: "pgbouncer.ini"). */
+/** Renders the PgBouncer configuration (PgBouncer manual: "pgbouncer.ini"). */
 import { type RouteReport } from './route';
 
 export interface PoolerFiles {
-  /** For the socket of its console, too. */
+  /** Also holds the admin console's socket. */
   readonly directory: string;
   readonly users: string;
   readonly hba: string;
-  /** null: there is no certificate. */
+  /** Null if there is no certificate. */
   readonly tls: { readonly certificate: string; readonly key: string } | null;
 }
 
 export interface PoolerMachine {
   readonly port: number;
-  /** As which it looks up passwords. */
+  /** The database role that looks up passwords. */
   readonly role: string;
   readonly files: PoolerFiles;
-  /** Of the installed PgBouncer: `[1, 24]`. */
+  /** The installed PgBouncer version, such as `[1, 24]`. */
   readonly version: readonly [major: number, minor: number];
 }
 
 /**
- * Looked up by whoever logs in: a role, and a password that was changed, work at once. Its names are
- * qualified, since a client can choose the search path. Roles of pgswarm itself are no clients.
+ * Runs at each login, so new roles and changed passwords take effect immediately. Names are
+ * schema-qualified because a client can set the search path. pgswarm's internal roles may not log
+ * in as clients.
  */
 const PASSWORD_QUERY =
   'SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END ' +
   'FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin ' +
   "AND NOT pg_catalog.starts_with(rolname, 'pgswarm_')";
 
-/** Until a server is known: nobody listens there. */
+/** A closed port, used as a placeholder until a server is known. */
 const NOWHERE = 'host=127.0.0.1 port=1';
 
-/** PgBouncer knows prepared statements in transaction pooling since then. */
+/** The first 1.x release that supports prepared statements with transaction pooling. */
 const PREPARED_SINCE = 21;
 const PREPARED_MAX = 200;
 
@@ -60,12 +61,12 @@ export function renderPooler(
     max_db_connections: connections,
     ...(major > 1 || minor >= PREPARED_SINCE ? { max_prepared_statements: PREPARED_MAX } : {}),
     ...tlsSettings(files, settings?.isTlsRequired === true),
-    // JDBC sends it always, and PostgreSQL has its value by default.
+    // JDBC always sends this parameter, and PostgreSQL's default is equivalent.
     ignore_startup_parameters: 'extra_float_digits',
-    // A server that is gone is taken out of the configuration, and one that is there is tried at once.
+    // Retry almost immediately, since failed servers are removed from the configuration.
     server_login_retry: 0.05,
     server_connect_timeout: 3,
-    // Sessions without a transaction do not hold up a change of the primary.
+    // Sessions outside a transaction must not delay a change of primary.
     server_fast_close: 1,
     query_wait_timeout: 120,
     // Do not set tcp_user_timeout: it also expires while a live peer is not reading, and a large
@@ -94,7 +95,8 @@ function tlsSettings({ tls }: PoolerFiles, isRequired: boolean): Readonly<Record
     client_tls_sslmode: isRequired ? 'require' : 'prefer',
     client_tls_cert_file: tls.certificate,
     client_tls_key_file: tls.key,
-    // Nobody is verified by it. Without one PgBouncer reads all of the system's with every RELOAD: 20 ms.
+    // Not used for verification. If unset, PgBouncer reads all system CAs on every RELOAD, which
+    // takes 20 ms.
     client_tls_ca_file: tls.certificate,
   };
 }
@@ -105,7 +107,7 @@ function destination(to: readonly RouteReport[]): string {
   return `host=${to.map(({ address }) => address).join(',')} port=${first.port}`;
 }
 
-/** `pgbouncer --version`: `PgBouncer 1.24.1`. */
+/** Parses the output of `pgbouncer --version`, such as `PgBouncer 1.24.1`. */
 export function versionOf(text: string): readonly [major: number, minor: number] {
   const [, major, minor] = /PgBouncer (\d+)\.(\d+)/i.exec(text) ?? [];
   return [Number(major ?? 1), Number(minor ?? 0)];

@@ -1,47 +1,47 @@
 /**
- * Where an endpoint sends its clients: decided by itself, from what every server says of itself, so that
- * it goes on while no operator leads.
+ * Chooses where an endpoint routes its clients. Each endpoint decides from the servers' own
+ * reports, so routing continues without a leading operator.
  */
 
-/** `rw`: to the primary; `ro`: to the standbys. */
+/** `rw` routes to the primary and `ro` to the standbys. */
 export type EndpointKind = 'rw' | 'ro';
 
-/** What an endpoint has to know of the spec. */
+/** The endpoint's settings, derived from the spec. */
 export interface EndpointSettings {
   readonly pooling: 'session' | 'transaction';
-  /** Of each endpoint. */
+  /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
-  /** Connections of each endpoint to PostgreSQL, for each database. */
+  /** The maximum number of server connections per endpoint and database. */
   readonly connectionsMax: number;
-  /** Absent: clients may come without TLS. */
+  /** Absent if TLS is optional. */
   readonly isTlsRequired?: true;
-  /** Lines of `pg_hba.conf` for the addresses of clients; absent: every address may log in. */
+  /** The `pg_hba.conf` lines applied to clients. Absent if any address may log in. */
   readonly hba?: readonly string[];
 }
 
-/** What a server says to the endpoints of its cluster. */
+/** A server's report to the endpoints of its cluster. */
 export interface RouteReport {
   readonly server: string;
-  /** The newest that it has heard of. */
+  /** The highest term that the server has seen. */
   readonly term: number;
   readonly serves: 'writes' | 'reads' | 'nothing';
-  /** Its PostgreSQL is about to stop: transactions may end, and none may begin. */
+  /** PostgreSQL is about to stop. Open transactions may finish, but no new ones may start. */
   readonly isEnding: boolean;
   readonly address: string;
   readonly port: number;
   /** All servers of the cluster. */
   readonly servers: readonly string[];
-  /** Where the passwords of roles are looked up. */
+  /** The database used for password lookups. */
   readonly database: string;
   readonly settings: EndpointSettings;
 }
 
 export type Route =
   | { readonly kind: 'open'; readonly to: readonly RouteReport[] }
-  /** Clients wait. */
+  /** Clients are paused. */
   | { readonly kind: 'held'; readonly because: string };
 
-/** `reports`: of those servers that answer. */
+/** `reports` contains only the servers that are responding. */
 export function routeFor(kind: EndpointKind, reports: readonly RouteReport[]): Route {
   const primary = routeToPrimary(reports);
   if (kind === 'rw') return primary;
@@ -56,7 +56,7 @@ function routeToPrimary(reports: readonly RouteReport[]): Route {
   if (primary === undefined) return { kind: 'held', because: 'no server accepts writes' };
   const { server, term, isEnding } = primary;
   if (isEnding) return { kind: 'held', because: `${server} is about to stop` };
-  // One that was cut off from the others may not know yet that it was replaced.
+  // A partitioned primary may not yet know that it was replaced.
   const successor = reports.find((each) => each.term > term);
   return successor === undefined
     ? { kind: 'open', to: [primary] }

@@ -1,11 +1,11 @@
-/** What the servers and their endpoints are told of `spec.endpoint`. */
+/** Derives the settings for servers and endpoints from `spec.endpoint`. */
 import { type EndpointSpec, type Spec } from '../spec/spec';
 import { translateHba } from './hba';
 import { type EndpointSettings } from './route';
 
-/** PostgreSQL's own default of `max_connections`. */
+/** PostgreSQL's default `max_connections`. */
 const CONNECTIONS = 100;
-/** For standbys, for pgswarm, and for a person who connects to the server itself. */
+/** Reserved for standbys, pgswarm and users who connect directly. */
 const CONNECTIONS_KEPT = 15;
 
 export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
@@ -23,15 +23,15 @@ export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSe
   };
 }
 
-/** One on each node; two servers may be on the same one. */
+/** There is one endpoint per node. This is an upper bound because servers may share a node. */
 const endpointsAtMost = ({ servers, endpoint }: Spec): number =>
   endpoint?.nodes?.length ?? servers.length;
 
 const EVERYBODY = translateHba('host all all all scram-sha-256').rules.join('\n');
 
 /**
- * The lines for addresses, which only the endpoint sees: for PostgreSQL all of its clients come from the
- * endpoint. null: everybody may log in with a password.
+ * The endpoint must enforce the HBA rules, because PostgreSQL sees the endpoint's address instead
+ * of the client's. Returns null if any client may log in with a password.
  */
 function hbaOfClients(lines: readonly string[]): readonly string[] | null {
   const rules = lines.flatMap((line) => translateHba(line).rules);
