@@ -1,4 +1,4 @@
-/** `failback: adopt`: whose file is to name the primary that there is now. */
+/** Decides when `failback: adopt` should write the current primary to a cluster file. */
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
 
@@ -6,16 +6,16 @@ export interface Adoption {
   readonly cluster: string;
   readonly from: string;
   readonly to: string;
-  /** The commit's message. */
+  /** The commit message. */
   readonly message: string;
 }
 
-/** null: the file is right as it is, or somebody else's affair. */
+/** Returns null if the file is up to date or pgswarm should not change it. */
 export function adoptionOf(record: SpecRecord, state: ClusterState | null): Adoption | null {
   const { spec, source, deletion } = record;
   const { override, primary, change, paused } = state ?? {};
   const isWanted = spec.failover.failback === 'adopt' && source.kind === 'git' && deletion === null;
-  // What was decided otherwise since is not to be written down.
+  // Do not commit an override that a later decision has superseded.
   const isOver = override?.declared !== spec.primary || primary === spec.primary;
   if (!isWanted || isOver || primary == null || change !== null || paused !== null) return null;
   const { cluster } = spec;

@@ -1,26 +1,26 @@
 /**
- * What a branch's head means for one cluster, given what was taken for it before. A table of cases:
+ * Decides how a branch head affects one cluster, given the last applied commit:
  *
- * - The branch moves on: what its file says is taken, when the file has changed.
- * - The branch is older than what was taken: an old copy of the repository that a new leader looks
- *   at, or a branch that was set back. It never moves a primary back (decision 14).
- * - The branch's history was written anew: followed, and said aloud.
- * - The file is gone: nothing is destroyed, unless the cluster's own spec has asked for that.
+ * - The branch advanced: apply the file if it changed.
+ * - The head is older (a stale copy of the repository, or a reset branch): apply nothing.
+ *   This prevents a return to an earlier primary (decision 14).
+ * - History was rewritten: apply the file and report the rewrite.
+ * - The file was removed: keep the cluster unless its spec requests deletion.
  */
 import { describeCommit, shortId, type Commit, type Followed } from './source';
 
-/** A file below the path that is about one of our kinds. */
+/** A file under the configured path that declares a pgswarm resource. */
 export interface GitFile {
   readonly path: string;
   readonly blob: string;
-  /** Whose file it is; null when that cannot be told. */
+  /** The cluster that the file declares, or null if it cannot be determined. */
   readonly cluster: string | null;
 }
 
 export interface Head {
   readonly repository: string;
   readonly branch: string;
-  /** Files below it are looked at; empty: all. */
+  /** Only files under this path are read. Empty for the whole repository. */
   readonly path: string;
   readonly commit: Commit;
   /** Sorted by path. */
@@ -29,9 +29,9 @@ export interface Head {
 
 export interface KnownCluster {
   readonly cluster: string;
-  /** null: it does not come from Git. */
+  /** Null if the cluster is not managed through Git. */
   readonly followed: Followed | null;
-  /** The head is what was taken last, or descends from it. */
+  /** The head is the last applied commit or a descendant of it. */
   readonly isDescendant: boolean;
   readonly deletionPolicy: 'retain' | 'delete';
 }
@@ -41,18 +41,18 @@ export type Move =
   | {
       readonly kind: 'take';
       readonly file: GitFile;
-      /** What a person should know beyond the commit; null: nothing. */
+      /** An additional notice for the user, or null. */
       readonly remark: string | null;
     }
-  /** The file stays out; the last good spec stays in force. */
+  /** The file is rejected, and the last valid spec remains in effect. */
   | { readonly kind: 'refuse'; readonly path: string; readonly because: string | null }
-  /** Nothing is taken for this cluster. */
+  /** No change is applied to this cluster. */
   | { readonly kind: 'hold'; readonly reason: HoldReason; readonly because: string }
   | { readonly kind: 'delete'; readonly because: string };
 
 export type HoldReason = 'RepositoryOlder' | 'Orphaned' | 'PathEmpty';
 
-/** What becomes of the cluster; `known` is null for one that is not in the store yet. */
+/** Chooses the action for a cluster. `known` is null if the cluster is not yet in the store. */
 export function moveOf(head: Head, cluster: string, known: KnownCluster | null): Move {
   const followed = known?.followed ?? null;
   const left = known?.isDescendant === false ? followed : null;
@@ -73,7 +73,7 @@ const isTaken = (head: Head, file: GitFile, followed: Followed | null): boolean 
 
 const SETTLED: Move = { kind: 'settled' };
 
-/** Whoever writes history anew makes a newer commit; an old copy has none. */
+/** Rewriting history produces a newer commit, which distinguishes it from a stale copy. */
 const isNewer = ({ commit }: Head, { head }: Followed): boolean =>
   Date.parse(commit.at) > Date.parse(head.at);
 
@@ -95,7 +95,7 @@ function declaredTwice(cluster: string, files: readonly GitFile[]): Move {
   return { kind: 'refuse', path: paths[0] ?? '', because };
 }
 
-/** The name of the cluster stands in no file that could be read. */
+/** Handles a cluster that no readable file declares. */
 function gone(head: Head, known: KnownCluster | null): Move {
   if (known?.followed == null) return SETTLED;
   const { cluster, followed, isDescendant, deletionPolicy } = known;
@@ -107,7 +107,8 @@ function gone(head: Head, known: KnownCluster | null): Move {
     const because = `there is no file of a cluster in ${where} any more: is the path right?`;
     return { kind: 'hold', reason: 'PathEmpty', because };
   }
-  // What cannot be read may be the file under another name; and what was not looked for is not gone.
+  // Removal is uncertain if an unreadable file could be the renamed file, or if the old path was
+  // not searched.
   const isKnownGone = isDescendant && unreadable.length === 0 && isLookedAt(head, followed);
   if (deletionPolicy === 'delete' && isKnownGone) {
     const because = `${path} is gone from ${where}, and deletionPolicy is delete: the cluster is taken away, its volumes are kept`;
@@ -117,7 +118,7 @@ function gone(head: Head, known: KnownCluster | null): Move {
   return { kind: 'hold', reason: 'Orphaned', because };
 }
 
-/** Another repository, branch or path may have been set meanwhile: that is no commit. */
+/** Changing the configured repository, branch or path must not count as removing the file. */
 const isLookedAt = (head: Head, { repository, branch, path }: Followed): boolean =>
   repository === head.repository &&
   branch === head.branch &&

@@ -1,21 +1,21 @@
-/** Which repository the operator follows, and how: from its environment. */
+/** Reads the Git repository settings from the operator's environment. */
 import { parseDuration } from '../spec/quantities';
 
 export interface GitSettings {
-  /** As Git takes it: an URL, `user@host:path`, or the path of a repository on the manager. */
+  /** A URL, `user@host:path`, or the path of a repository on the manager. */
   readonly repository: string;
   readonly branch: string;
-  /** Folder or file in the repository; empty: all of it. */
+  /** A directory or file in the repository. Empty for the whole repository. */
   readonly path: string;
   readonly pollMs: number;
-  /** Files with secrets; null: none is needed. */
+  /** Paths of the credential files, each null if not needed. */
   readonly tokenFile: string | null;
   readonly sshKeyFile: string | null;
   readonly knownHostsFile: string | null;
   readonly webhook: WebhookSettings | null;
-  /** Where the fate of a commit is posted; `{commit}` in it stands for the commit's id. */
+  /** The URL to which commit statuses are posted. `{commit}` is replaced by the commit ID. */
   readonly statusUrl: string | null;
-  /** A file with a header for that, `Authorization: Bearer …`. */
+  /** A file containing a header for status requests, such as `Authorization: Bearer …`. */
   readonly statusHeaderFile: string | null;
 }
 
@@ -33,10 +33,10 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 export const WEBHOOK_PORT = 7703;
 const POLL_MS = 30_000;
-/** Whoever wants to know sooner has the webhook. */
+/** Users who need lower latency should use the webhook. */
 const POLL_MIN_MS = 1_000;
 
-/** `PGSWARM_GIT_…`; `none` when no repository is named. */
+/** Parses the `PGSWARM_GIT_…` variables. Returns `none` if no repository is configured. */
 export function parseGitSettings(environment: Environment): Parsed {
   const read = (name: string): string | null => {
     const value = environment[`PGSWARM_GIT_${name}`]?.trim() ?? '';
@@ -78,10 +78,10 @@ const problemOf = (settings: GitSettings): string | null =>
   plainProblem(settings);
 
 const URL_FORM = /^(?<scheme>https?|ssh|git|file):\/\/(?:(?<user>[^/@]*)@)?[^/@\s]*\/\S+$/;
-/** `git@host:path`; what begins with `-` would be an option. */
+/** Matches `git@host:path`. The host must not start with `-`, which would be read as an option. */
 const SCP_FORM = /^(?:[\w.-]+@)?[\w][\w.-]*:(?!\/\/|:)\S+$/;
 
-/** Over SSH, in either way of writing it. */
+/** Recognizes both `ssh://` URLs and the scp-like syntax. */
 export const isSsh = (repository: string): boolean =>
   repository.startsWith('ssh://') ||
   (!repository.startsWith('/') && !URL_FORM.test(repository) && SCP_FORM.test(repository));
@@ -92,12 +92,13 @@ function repositoryProblem(repository: string): string | null {
     return 'PGSWARM_GIT_REPOSITORY has a password in it: everybody who may look at the service sees it; put it into a secret and name its file in PGSWARM_GIT_TOKEN_FILE';
   }
   if (url !== null || repository.startsWith('/') || SCP_FORM.test(repository)) return null;
-  // What stands before an @ may be a password, and this goes into logs and conditions.
+  // Redact everything before the @. It may be a password, and this message appears in logs and
+  // conditions.
   const shown = JSON.stringify(repository.replace(/\/\/.*@/, '//…@'));
   return `PGSWARM_GIT_REPOSITORY: ${shown} is not a repository; write https://…, ssh://…, git://…, git@host:path, or an absolute path`;
 }
 
-/** Without a password a user over HTTP is a token: `https://ghp_…@github.com/…`. */
+/** An HTTP user name without a password is probably a token, as in `https://ghp_…@github.com/…`. */
 const userProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile === null && /^https?:\/\/[^/]*@/.test(repository)
     ? 'PGSWARM_GIT_REPOSITORY has a user in it, but there is no PGSWARM_GIT_TOKEN_FILE: if it is a token, everybody who may look at the service or a cluster sees it; put it into a secret'
@@ -105,13 +106,15 @@ const userProblem = ({ repository, tokenFile }: GitSettings): string | null =>
 
 const LOOPBACK = /^http:\/\/(?:[^/@]*@)?(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?\//;
 
-/** The header with the token is sent with every request, and everybody on the way can read it. */
+/**
+ * The token is sent in a header of every request, so plain HTTP would expose it to eavesdroppers.
+ */
 const plainProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile !== null && repository.startsWith('http:') && !LOOPBACK.test(repository)
     ? 'PGSWARM_GIT_REPOSITORY is an http:// address: everybody on the way could read the token of PGSWARM_GIT_TOKEN_FILE; write https://, or take the token away if the repository needs none'
     : null;
 
-/** A part of what git-check-ref-format(1) forbids: enough that it is a name and nothing else. */
+/** Applies enough of git-check-ref-format(1) to ensure that Git reads the value as a plain name. */
 function branchProblem(branch: string): string | null {
   const isName = /^[\w][\w./+#@-]*$/.test(branch) && !/\.\.|\/\/|@\{|\/$|\.$/.test(branch);
   return isName ? null : `PGSWARM_GIT_BRANCH: ${JSON.stringify(branch)} is not a branch's name`;

@@ -1,45 +1,50 @@
-/** What is known of the commit that a spec comes from. */
+/** Metadata of the commit from which a spec was read. */
 
 export interface Commit {
-  /** Git's full hash. */
+  /** The full commit hash. */
   readonly id: string;
-  /** Name of its author. */
+  /** The author's name. */
   readonly author: string;
-  /** ISO 8601; when it was made, not when what is in it was first written. */
+  /** The committer date (not the author date), in ISO 8601. */
   readonly at: string;
-  /** First line of its message. */
+  /** The first line of the commit message. */
   readonly subject: string;
 }
 
-/** What was taken for a cluster from a Git repository last; kept in the store, for later leaders. */
+/**
+ * The Git revision last applied to a cluster. It is persisted in the store for later leading
+ * operators.
+ */
 export interface Followed {
-  /** Never with a password. */
+  /** Never contains a password. */
   readonly repository: string;
   readonly branch: string;
   readonly path: string;
   /** Git's hash of the file's content. */
   readonly blob: string;
-  /** The branch when the file was taken. What comes next must descend from it. */
+  /** The branch head when the file was applied. Later heads are expected to descend from it. */
   readonly head: Pick<Commit, 'id' | 'at'>;
-  /** The last commit up to there that has changed the file. */
+  /** The last commit up to `head` that changed the file. */
   readonly commit: Commit;
 }
 
-/** As people write it. */
 export const shortId = (id: string): string => id.slice(0, 7);
 
 /** `commit 1a2b3c4 by Jane Doe`. */
 export const describeCommit = ({ id, author }: Pick<Commit, 'id' | 'author'>): string =>
   `commit ${shortId(id)} by ${author}`;
 
-/** What `git log` is asked for. */
+/** The `git log` format that `parseCommit` reads. */
 export const COMMIT_FORMAT = '--format=%H%x00%an%x00%cI%x00%s';
 
-/** From that; whoever may push has written it, and it goes into records, logs and terminals. */
+/**
+ * Parses `COMMIT_FORMAT` output. The text is sanitized because anyone with push access controls it,
+ * and it reaches records, logs and terminals.
+ */
 export function parseCommit(text: string): Commit {
   const [id = '', author = '', at = '', subject = ''] = text.trimEnd().split('\0');
   const date = new Date(at);
-  // One that no calendar has is newer than nothing.
+  // Treat an invalid date as the epoch, so that the commit never counts as newer.
   const made = Number.isNaN(date.getTime()) ? new Date(0) : date;
   return {
     id,
@@ -49,7 +54,7 @@ export function parseCommit(text: string): Commit {
   };
 }
 
-/** Without what moves a terminal's cursor, or turns the direction of what follows. */
+/** Truncates text to one line without terminal control characters or bidirectional overrides. */
 const shortLine = (text: string, lengthMax: number): string =>
   text
     .replace(/[\s\p{Cc}\p{Cf}]+/gu, ' ')
