@@ -1,6 +1,6 @@
 /**
- * What people choose about the operator. Its service is the record of all choices: only what is named
- * is changed in it, and whatever else somebody has set there stays.
+ * Applies installation options to the operator service, which is the only place they are stored.
+ * Only the given options change. Everything else, including manual changes, is preserved.
  */
 import { WEBHOOK_PORT } from '../git/settings';
 import { withoutDigest, withTag } from '../swarm/image-name';
@@ -28,13 +28,15 @@ import {
   type ServiceSpec,
 } from './service-spec';
 
-/** What is left out stays as it is; false takes it away, true is the usual. */
+/**
+ * An omitted option is unchanged, false disables a feature, and true enables it with its default.
+ */
 export interface Choices extends GitChoices {
   readonly image?: ImageChosen;
   readonly page?: number | boolean;
   readonly watch?: string | false;
   readonly metricsPort?: string;
-  /** `any`: no limit, or the usual one. */
+  /** `any` removes the setting, which leaves the default restriction, if there is one. */
   readonly allowImages?: string;
   readonly allowSources?: string;
   readonly allowSecrets?: string;
@@ -43,9 +45,9 @@ export interface Choices extends GitChoices {
 }
 
 export interface ImageChosen {
-  /** As the user has written it. */
+  /** The image name as the user wrote it. */
   readonly name: string;
-  /** What a registry has under that name now; null: each node has to find it by itself. */
+  /** The image that the registry resolved the name to, or null if each node must resolve it. */
   readonly pinned: { readonly image: string; readonly platforms: readonly Platform[] } | null;
 }
 
@@ -66,7 +68,7 @@ const allowed = (patterns: string | undefined): string | null | undefined =>
 const flag = (chosen: boolean | undefined): string | null | undefined =>
   chosen === undefined ? undefined : chosen ? 'on' : null;
 
-/** The service that should be; `before` is the one that is there. */
+/** Computes the desired service from the existing one, `before`. */
 export function wantedService(before: ServiceSpec, choices: Choices, secrets: Secrets): Wanted {
   const changes = [
     image(choices.image),
@@ -90,7 +92,7 @@ function image(chosen: ImageChosen | undefined): Change {
   const { name, pinned } = chosen;
   return (spec) => {
     const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate;
-    // While no registry answers, what was found under the same name before is as good as ever.
+    // If no registry responds, keep the digest previously resolved for the same name.
     if (pinned === null && withoutDigest(container.Image) === withTag(name)) return spec;
     const { Platforms: _, ...rest } = placement ?? {};
     const platforms = pinned?.platforms ?? [];
@@ -112,7 +114,7 @@ function page(chosen: Choices['page']): Change {
     const before = portIn(spec, PAGE);
     const salt = variableIn(spec, SALT) ?? '';
     const port = portChosen(chosen, before, PAGE_PORT);
-    // A salt that takes links back does so also when the page comes again.
+    // Keep a non-empty salt, so that revoked links remain invalid if the page is re-enabled.
     const salted = variable(SALT, port === null && salt === '' ? null : salt)(spec);
     return listen(PAGE, before, port)(salted);
   };
@@ -135,14 +137,16 @@ function watch(folder: string | false | undefined): Change {
   };
 }
 
-// ── what cannot be ───────────────────────────────────────────────────────────────────────────
+// ── validation ───────────────────────────────────────────────────────────────────────────────
 
 function folderProblem({ watch: folder }: Choices): string | null {
   if (folder === undefined || folder === false || folder.startsWith('/')) return null;
   return `${folder} is not an absolute path: name a folder that every manager has, like /etc/pgswarm/clusters.`;
 }
 
-/** Two that listen on one port of the container: the second one would fail after the start. */
+/**
+ * Detects two listeners on the same container port, which would otherwise fail only after startup.
+ */
 function portProblem(spec: ServiceSpec): string | null {
   const hasHook = variableIn(spec, HOOK_FILE) !== null;
   const ports = [
@@ -163,9 +167,9 @@ function portProblem(spec: ServiceSpec): string | null {
   return null;
 }
 
-// ── for people ───────────────────────────────────────────────────────────────────────────────
+// ── summary ──────────────────────────────────────────────────────────────────────────────────
 
-/** What is chosen, in a few words each. */
+/** Summarizes the current options as label and value pairs. */
 export function choicesIn(spec: ServiceSpec): readonly (readonly [string, string])[] {
   const port = (name: string): string | null => {
     const value = variableIn(spec, name) ?? '';

@@ -1,6 +1,6 @@
 /**
- * The operator's service and network when they are new: what `docker stack deploy` makes of
- * `manifests/pgswarm.yaml`. What each of it is for is said there.
+ * The operator service and network for a new installation. They match what `docker stack deploy`
+ * creates from `manifests/pgswarm.yaml`, which documents each setting.
  */
 import { withTag } from '../swarm/image-name';
 import { CONTROL_NETWORK, METRICS_PORT, OPERATOR_SERVICE, OPERATOR_STACK } from '../names';
@@ -8,9 +8,9 @@ import { type ServiceSpec } from './service-spec';
 
 const SECOND_NS = 1e9;
 const MEBIBYTE = 1024 ** 2;
-/** What has it belongs to the stack: `docker stack rm` takes it away. */
+/** Marks an object as part of the stack, so that `docker stack rm` removes it. */
 export const STACK = { 'com.docker.stack.namespace': OPERATOR_STACK };
-/** The image as its user has written it. */
+/** The label that holds the image name as the user wrote it. */
 export const IMAGE_LABEL = 'com.docker.stack.image';
 
 export const firstService = (image: string): ServiceSpec => ({
@@ -28,7 +28,8 @@ export const firstService = (image: string): ServiceSpec => ({
         'PGSWARM_NODE={{.Node.Hostname}}',
       ],
       User: 'root',
-      // Empty, as `docker stack deploy` sends it: without it a later one would see a difference.
+      // `docker stack deploy` sends an empty object. Without it, a later deployment would detect a
+      // change.
       Privileges: {},
       Mounts: [
         { Type: 'bind', Source: '/var/run/docker.sock', Target: '/var/run/docker.sock' },
@@ -55,10 +56,13 @@ export const firstService = (image: string): ServiceSpec => ({
   EndpointSpec: { Mode: 'dnsrr' },
 });
 
-/** In bytes; what Docker takes for it is 1500. */
+/** In bytes. Docker's default is 1500. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 
-/** The network of the operators and all instances; `mtu` is for machines whose own carries less. */
+/**
+ * The network shared by operators and instance managers. Set `mtu` if the underlying network's MTU
+ * is below the default.
+ */
 export const controlNetwork = (mtu: number | undefined): object => ({
   Name: CONTROL_NETWORK,
   Driver: 'overlay',

@@ -1,4 +1,4 @@
-/** The operator's service as it has to be to follow a Git repository: variables, secrets, a port. */
+/** Configures the operator service's variables, secrets and webhook port for a Git repository. */
 import { isSsh, parseGitSettings, WEBHOOK_PORT } from '../git/settings';
 import { listen, portChosen } from './listening';
 import {
@@ -13,7 +13,9 @@ import {
   type ServiceSpec,
 } from './service-spec';
 
-/** What is left out stays as it is; false takes it away, true is the usual. */
+/**
+ * An omitted option is unchanged, false disables a feature, and true enables it with its default.
+ */
 export interface GitChoices {
   readonly git?: string | false;
   readonly gitBranch?: string;
@@ -23,10 +25,10 @@ export interface GitChoices {
   readonly gitStatus?: string | false;
 }
 
-/** Ids of Swarm's secrets, by their names. */
+/** Swarm secret IDs by name. */
 export type Secrets = Readonly<Record<string, string>>;
 
-/** Each file that the operator is told of, and the secret that it is. */
+/** Maps each file variable to the secret that provides the file. */
 const GIT_SECRETS = {
   PGSWARM_GIT_TOKEN_FILE: 'pgswarm-git-token',
   PGSWARM_GIT_SSH_KEY_FILE: 'pgswarm-git-key',
@@ -56,7 +58,10 @@ export function gitChanges(choices: GitChoices, secrets: Secrets): readonly Chan
   ];
 }
 
-/** With what opens it: the token, or the key and the server's own, as far as there are such secrets. */
+/**
+ * Sets the repository and mounts its credentials if they exist: a token, or an SSH key and known
+ * hosts.
+ */
 function repository(address: string | undefined, secrets: Secrets): readonly Change[] {
   if (address === undefined) return [];
   const needed = isSsh(address) ? KEYS : /^https:/.test(address) ? TOKEN : [];
@@ -86,7 +91,7 @@ function status(url: string | false | undefined, secrets: Secrets): readonly Cha
   return [variable(STATUS, url), withSecret(STATUS_FILE, secrets)];
 }
 
-/** Everything that is said about a repository, also what only a stack file has said. */
+/** Removes all repository settings, including those set through a stack file. */
 const forget: Change = (spec) => {
   const files = Object.keys(GIT_SECRETS) as GitFile[];
   const without = files.reduce((each, file) => withoutSecret(file)(each), spec);
@@ -98,7 +103,9 @@ const forget: Change = (spec) => {
 
 const FOLDER = '/run/secrets/';
 
-/** One that somebody has mounted under another name stays; one that does not exist is not mounted. */
+/**
+ * Mounts the default secret, unless it does not exist or the user has already configured a file.
+ */
 function withSecret(file: GitFile, secrets: Secrets): Change {
   const name = GIT_SECRETS[file];
   const id = secrets[name];
@@ -119,9 +126,9 @@ function withoutSecret(file: GitFile): Change {
   };
 }
 
-// ── what cannot be ───────────────────────────────────────────────────────────────────────────
+// ── validation ───────────────────────────────────────────────────────────────────────────────
 
-/** Why it cannot be followed so; null: it can. */
+/** Returns why the Git configuration is invalid, or null if it is valid. */
 export function gitProblem(spec: ServiceSpec, choices: GitChoices): string | null {
   const { git: address, gitWebhook, gitBranch, gitPath, gitPoll, gitStatus } = choices;
   const given = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];
@@ -133,7 +140,10 @@ export function gitProblem(spec: ServiceSpec, choices: GitChoices): string | nul
   return parsed.kind === 'problem' ? `${parsed.message}.` : null;
 }
 
-/** Without these nothing works; a token is needed only where the repository is not open to all. */
+/**
+ * Commands that create the mandatory secrets. The token is optional because public repositories do
+ * not need one.
+ */
 const HOW_TO_MAKE: Readonly<Partial<Record<GitFile, string>>> = {
   PGSWARM_GIT_WEBHOOK_SECRET_FILE:
     'openssl rand -hex 32 | docker secret create pgswarm-git-webhook -',
@@ -141,7 +151,10 @@ const HOW_TO_MAKE: Readonly<Partial<Record<GitFile, string>>> = {
   PGSWARM_GIT_KNOWN_HOSTS_FILE: 'ssh-keyscan HOST | docker secret create pgswarm-git-known-hosts -',
 };
 
-/** Whoever has asked for it gets it mounted, if there is such a secret. */
+/**
+ * Required secrets are already mounted if they exist, so an unset variable means that the secret is
+ * missing.
+ */
 function missingSecret(spec: ServiceSpec, { git, gitWebhook }: GitChoices): string | null {
   const needed: readonly GitFile[] = [
     ...(typeof git === 'string' && isSsh(git) ? KEYS : []),

@@ -1,14 +1,17 @@
-/** Ports of the operators that are published on their nodes. */
+/** Publishes operator ports on the nodes. */
 import { keep, variable, type Change } from './service-spec';
 
-/** null: none; true is the one that there is, or the usual one. */
+/** True selects the current port, or else the default. False returns null, meaning no port. */
 export const portChosen = (
   chosen: number | boolean,
   before: number | null,
   usual: number,
 ): number | null => (chosen === true ? (before ?? usual) : chosen === false ? null : chosen);
 
-/** The same port inside and outside: the links that pgswarm prints have the one inside. */
+/**
+ * The published port equals the container port, because the links that pgswarm prints use the
+ * container port.
+ */
 export function listen(name: string, before: number | null, port: number | null): Change {
   if (before === port) return keep;
   return (spec) => {

@@ -1,31 +1,34 @@
-/** How far Swarm is with a change of the operators, from its service and its tasks. */
+/** Derives the progress of an operator rollout from the service and its tasks. */
 import { hasRootKey, type ServiceSpec } from './service-spec';
 
 export interface ServiceSeen {
   readonly id: string;
   readonly version: number;
   readonly spec: ServiceSpec;
-  /** Docker API, `UpdateStatus`; null: there was no update that has replaced a container. */
+  /** Docker API, `UpdateStatus`. Null if no update has replaced a container. */
   readonly update: { readonly state: string; readonly message: string } | null;
 }
 
 export interface OperatorTask {
   readonly id: string;
-  /** Name of its node. */
+  /** The node name. */
   readonly node: string;
   /** Docker API, `TaskState`. */
   readonly state: string;
-  /** Whether Swarm wants it to run, and not to be gone. */
+  /** Whether Swarm intends the task to run. */
   readonly isWanted: boolean;
-  /** Why it does not run; empty when nothing is wrong. */
+  /** The task's error, or an empty string. */
   readonly error: string;
 }
 
 export type Progress =
-  /** All run. A container that dies at once has run, too: only what lasts counts. */
+  /**
+   * All operators are running. This state must persist to count, because a crashing container also
+   * runs briefly.
+   */
   | { readonly kind: 'running'; readonly sentence: string }
   | { readonly kind: 'waiting'; readonly sentence: string }
-  /** Nothing more comes by itself. */
+  /** The rollout will not continue automatically. */
   | { readonly kind: 'stopped'; readonly outcome: 'rolled back' | 'paused' };
 
 const PAUSED: readonly string[] = ['paused', 'rollback_paused'];
@@ -68,7 +71,7 @@ const STATES: Readonly<Record<string, string>> = {
   starting: 'starts',
 };
 
-/** What Swarm says against the new operators; `before` are the tasks from before the change. */
+/** The first error among the new tasks. `before` holds the IDs of tasks that predate the change. */
 export function troubleIn(
   tasks: readonly OperatorTask[],
   before: ReadonlySet<string>,
@@ -77,7 +80,7 @@ export function troubleIn(
   return failed === undefined ? null : `${failed.node}: ${failed.error}`;
 }
 
-/** The same, of nodes where no operator runs at this moment, not even one that is about to end. */
+/** Like `troubleIn`, but ignores nodes with a running operator, even one that is about to stop. */
 export function presentTroubleIn(
   tasks: readonly OperatorTask[],
   before: ReadonlySet<string>,

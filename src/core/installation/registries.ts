@@ -1,6 +1,6 @@
 /**
- * Credentials for the registries of images, as the operators have them: a secret for each registry, so
- * that one person's login does not replace that of another one elsewhere.
+ * Image registry credentials for the operators. Each registry has its own secret, so that one
+ * user's login does not replace another user's login to a different registry.
  */
 import { isLocal, registryOf } from '../swarm/image-name';
 import { REGISTRY_FILE, registrySecretName } from '../names';
@@ -9,12 +9,12 @@ import { withSecrets, type SecretReference, type ServiceSpec } from './service-s
 
 export interface LoginKept {
   readonly registry: string;
-  /** Of the secret. */
+  /** The secret's name. */
   readonly name: string;
   readonly id: string;
 }
 
-/** Where these images come from; those without a registry come from none. */
+/** The distinct registries of these images, ignoring local images. */
 export const registriesOf = (images: readonly string[]): readonly string[] => [
   ...new Set(images.filter((image) => !isLocal(image)).map(registryOf)),
 ];
@@ -25,7 +25,10 @@ const secretsOf = (spec: ServiceSpec): readonly SecretReference[] =>
 const PREFIX = `${REGISTRY_FILE}.`;
 const fileOf = (registry: string): string => `${PREFIX}${registry}`;
 
-/** With the logins that were found; one that was not found stays for as long as its registry is needed. */
+/**
+ * Mounts the logins in `found`. Any other existing login is kept while its registry is still
+ * needed.
+ */
 export function withLogins(
   spec: ServiceSpec,
   needed: readonly string[],
@@ -45,14 +48,17 @@ export function withLogins(
   return withSecrets(spec, [...left, ...added.map(([file, login]) => mountedAt(file, login))]);
 }
 
-/** For root only, as the root key. */
+/** Readable only by root, like the root key. */
 const mountedAt = (file: string, { name, id }: LoginKept): SecretReference => ({
   SecretID: id,
   SecretName: name,
   File: { Name: file, UID: '0', GID: '0', Mode: 0o400 },
 });
 
-/** The registries that the operators can log in to; a secret of a person's own says not which. */
+/**
+ * The registries for which the operators have credentials. A user-supplied secret is listed by
+ * name, because its registries are unknown.
+ */
 export const loginsIn = (spec: ServiceSpec): readonly string[] =>
   secretsOf(spec).flatMap(({ SecretName: name, File: at }) => {
     if (at?.Name === REGISTRY_FILE) return [`secret ${name}`];
@@ -61,7 +67,7 @@ export const loginsIn = (spec: ServiceSpec): readonly string[] =>
 
 const MADE = new RegExp(`^${registrySecretName('[0-9a-f]{8}').replaceAll('.', '\\.')}$`);
 
-/** Ids of the secrets that were made for a login, and that none of these specs has. */
+/** The IDs of generated login secrets that none of these specs references. */
 export function unusedLogins(secrets: Secrets, specs: readonly ServiceSpec[]): readonly string[] {
   const used = new Set(specs.flatMap(secretsOf).map(({ SecretID: id }) => id));
   return Object.entries(secrets).flatMap(([name, id]) =>

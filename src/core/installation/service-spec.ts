@@ -1,10 +1,10 @@
 /**
- * A service in Swarm as Docker's API has it, and changes of single things in it. Whatever is not
- * changed stays as it is, also what this program knows nothing about.
+ * Targeted edits to a Swarm service spec in Docker API form. All other fields are preserved,
+ * including those unknown to pgswarm.
  */
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../names';
 
-/** Docker API, `ServiceSpec`; only what is looked at has a type. */
+/** Docker API, `ServiceSpec`. Only the fields that pgswarm uses are typed. */
 export interface ServiceSpec {
   readonly Name: string;
   readonly Labels?: Labels | null;
@@ -75,13 +75,13 @@ export type Change = (spec: ServiceSpec) => ServiceSpec;
 
 export const keep: Change = (spec) => spec;
 
-/** The same, but Swarm starts it anew. */
+/** Forces Swarm to restart the tasks without any other change. */
 export const restarted: Change = (spec) => {
   const ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1;
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
 };
 
-// ── its environment ──────────────────────────────────────────────────────────────────────────
+// ── environment ──────────────────────────────────────────────────────────────────────────────
 
 export const environmentOf = (spec: ServiceSpec): readonly (readonly [string, string])[] =>
   (spec.TaskTemplate.ContainerSpec.Env ?? []).map((entry) => {
@@ -89,7 +89,7 @@ export const environmentOf = (spec: ServiceSpec): readonly (readonly [string, st
     return [name, value.join('=')];
   });
 
-/** null: there is none. */
+/** Returns null if the variable is unset. */
 export const variableIn = (spec: ServiceSpec, name: string): string | null =>
   environmentOf(spec).find(([each]) => each === name)?.[1] ?? null;
 
@@ -98,7 +98,7 @@ export function portIn(spec: ServiceSpec, name: string): number | null {
   return port > 0 ? port : null;
 }
 
-/** null takes it away. */
+/** Sets an environment variable. Null removes it, and undefined leaves it unchanged. */
 export function variable(name: string, value: string | null | undefined): Change {
   if (value === undefined) return keep;
   return (spec) => {
@@ -106,7 +106,7 @@ export function variable(name: string, value: string | null | undefined): Change
     const { Env: all } = spec.TaskTemplate.ContainerSpec;
     const others = (all ?? []).filter((entry) => entry.split('=', 1)[0] !== name);
     const entries = value === null ? others : [...others, `${name}=${value}`];
-    // Sorted, as `docker stack deploy` has them: another order is a difference to Swarm.
+    // Sort as `docker stack deploy` does, because Swarm treats a different order as a change.
     return withContainer(spec, { Env: entries.toSorted(order) });
   };
 }
@@ -119,25 +119,28 @@ export function withContainer(spec: ServiceSpec, change: Partial<ContainerSpec>)
   return { ...spec, TaskTemplate: { ...template, ContainerSpec: container } };
 }
 
-// ── its secrets ──────────────────────────────────────────────────────────────────────────────
+// ── secrets ──────────────────────────────────────────────────────────────────────────────────
 
-/** With the root key, if it is not there yet: otherwise the leader adds it, and all restart again. */
+/**
+ * Mounts the root key if it is missing. Otherwise the leading operator would add it, restarting all
+ * operators again.
+ */
 export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceSpec {
   const { Secrets: there } = spec.TaskTemplate.ContainerSpec;
   if (id === undefined || there?.some((each) => each.SecretID === id) === true) return spec;
-  // The next one has taken its place, and gets its name in a moment.
+  // During rotation, the next key is already in use and is about to take the regular secret name.
   if (rootKeyIn(spec)?.SecretName === NEXT_ROOT_KEY_SECRET) return spec;
   return mounted(spec, ROOT_KEY_SECRET, id, ROOT_ONLY);
 }
 
-/** The operator is root, because of Docker's socket. */
+/** The operator runs as root to access the Docker socket. */
 const ROOT_ONLY = 0o400;
 
-/** With one that takes the place of the present one later; both are good until then. */
+/** Mounts the next root key. Both keys are valid until the rotation completes. */
 export const withNextRootKey = (spec: ServiceSpec, id: string): ServiceSpec =>
   mounted(spec, NEXT_ROOT_KEY_SECRET, id, ROOT_ONLY);
 
-/** With this one as the only root key. */
+/** Replaces all mounted root keys with the given secret. */
 export function withOnlyRootKey(
   spec: ServiceSpec,
   { id, name }: { readonly id: string; readonly name: string },
@@ -149,13 +152,13 @@ export function withOnlyRootKey(
 
 const ROOT_KEYS: readonly string[] = [ROOT_KEY_SECRET, NEXT_ROOT_KEY_SECRET];
 
-/** The secret that the operators have as their root key, whatever its name. */
+/** The secret mounted as the root key, regardless of the secret's name. */
 export const rootKeyIn = (spec: ServiceSpec): SecretReference | undefined =>
   secretsIn(spec).find(
     ({ SecretName: name, File: file }) => (file?.Name ?? name) === ROOT_KEY_SECRET,
   );
 
-/** The one that takes its place, while both are good. */
+/** The next root key, during the phase of a rotation in which both keys are valid. */
 export const nextRootKeyIn = (spec: ServiceSpec): SecretReference | undefined =>
   secretsIn(spec).find(
     ({ SecretName: name, File: file }) => (file?.Name ?? name) === NEXT_ROOT_KEY_SECRET,
