@@ -1,6 +1,6 @@
 /**
- * A cluster's status as metrics: whatever `pgswarm status` decides is only counted here. The labels
- * are names out of the spec, or words of ours, so there is a bound to how many series there can be.
+ * Exposes the cluster status as metrics, without evaluating anything beyond `pgswarm status`. Label
+ * values are names from the spec or fixed identifiers, so cardinality is bounded.
  */
 import { type BackupStatus, type ServerStatus, type Status } from '../status';
 import { serverFamilies, serverSamples } from './server';
@@ -147,7 +147,6 @@ const BACKUP_METHODS: Readonly<Record<BackupStatus['method'], true>> = {
   snapshot: true,
 };
 
-/** Everything that there is to measure of one cluster. */
 export function clusterSamples(status: Status): readonly ClusterSample[] {
   const { cluster, servers } = status;
   return [
@@ -193,7 +192,7 @@ const phaseOf = ({ phase }: Status): Parameters<typeof oneOf>[2] => ({
   is: phase,
 });
 
-/** A server that only takes itself for the primary does not count. */
+/** The server's reported role must agree with the state record. */
 const isPrimary = ({ name, role }: ServerStatus, { primary }: Status): boolean =>
   name === primary && role === 'primary';
 

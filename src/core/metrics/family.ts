@@ -1,17 +1,17 @@
-/** Metrics as plain data: what there is, and what it is now. Names follow Prometheus' conventions. */
+/** Metric definitions and samples as plain data. Names follow Prometheus conventions. */
 
-/** All metrics of one name. */
+/** The definition shared by all series with the same metric name. */
 export interface Family {
   readonly kind: 'gauge' | 'counter' | 'histogram';
   readonly help: string;
   readonly labels: readonly string[];
-  /** Upper bounds, in seconds; of histograms. */
+  /** The upper bounds of histogram buckets, in seconds. */
   readonly buckets?: readonly number[];
 }
 
 export type Families = Readonly<Record<string, Family>>;
 
-/** One value at this moment. */
+/** The current value of one series. */
 export interface Sample<Name extends string = string> {
   readonly name: Name;
   readonly labels: Readonly<Record<string, string>>;
@@ -37,7 +37,7 @@ export const histogram = (help: string, buckets: readonly number[]): Family => (
   buckets,
 });
 
-/** A metric without a value is left out: 0 would be a lie. */
+/** Omits null values, because reporting them as 0 would be misleading. */
 export function sampled<Name extends string>(
   labels: Readonly<Record<string, string>>,
   values: Readonly<Partial<Record<Name, number | boolean | null>>>,
@@ -47,7 +47,7 @@ export function sampled<Name extends string>(
   );
 }
 
-/** One of several, as Prometheus has it: 1 for the one that is, 0 for the others. */
+/** Encodes an enumeration as one series per value: 1 for the current value and 0 for the others. */
 export const oneOf = <Name extends string>(
   name: Name,
   labels: Readonly<Record<string, string>>,
@@ -61,6 +61,6 @@ export const oneOf = <Name extends string>(
 
 export const secondsOf = (ms: number | null): number | null => (ms === null ? null : ms / 1000);
 
-/** Seconds since 1970 of an ISO 8601 time. */
+/** Converts an ISO 8601 time to Unix seconds. */
 export const timestampOf = (at: string | null): number | null =>
   at === null ? null : Date.parse(at) / 1000;

@@ -1,4 +1,4 @@
-/** What an instance manager knows of itself as metrics, with or without an operator to ask. */
+/** The instance manager's own metrics, which are available even if no operator is reachable. */
 import { type Lsn, lsnBytes } from '../postgres/lsn';
 import { type PostgresReport, type Report } from '../protocol';
 import {
@@ -12,12 +12,12 @@ import {
   type Sample,
 } from './family';
 
-/** A segment is compressed and synced; on a slow volume that takes seconds. */
+/** Compressing and syncing a segment can take seconds on a slow volume. */
 const ARCHIVE_SECONDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
-/** Up to the time in which an answer is waited for, and beyond: all operators are asked then. */
+/** The buckets extend beyond the request timeout, after which all operators are tried. */
 const REQUEST_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.5, 3];
 
-/** Held by the instance, and read when somebody asks. */
+/** Gauges read from the instance manager's state at scrape time. */
 export const instanceFamilies = {
   pgswarm_instance_up: gauge('1 while its PostgreSQL runs and answers.'),
   pgswarm_instance_healthy: gauge('1 while PostgreSQL runs if it should.'),
@@ -35,7 +35,7 @@ export const instanceFamilies = {
   pgswarm_instance_archive_waiting_files: gauge('WAL files that are not archived yet.'),
 } as const satisfies Families;
 
-/** Counted as they happen. */
+/** Counters and histograms, updated as events occur. */
 export const instanceEventFamilies = {
   pgswarm_instance_postmaster_starts_total: counter('Starts of PostgreSQL.'),
   pgswarm_instance_postmaster_crashes_total: counter('How often it has ended by itself.'),

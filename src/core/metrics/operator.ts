@@ -1,10 +1,10 @@
-/** What an operator counts of its own work, whether it leads or not. */
+/** The metrics that every operator exposes, whether or not it is leading. */
 import { counter, gauge, histogram, type Families } from './family';
 
-/** A round asks Docker at most twice; an election of Raft takes up to 20 s. */
+/** A round queries Docker at most twice, and a Raft election can take 20 s. */
 const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 30];
 
-/** Held by the operator, and read when somebody asks. */
+/** Gauges read from the operator's state at scrape time. */
 export const operatorFamilies = {
   pgswarm_operator_leader: gauge('1 for the operator that leads.'),
   pgswarm_operator_leadership_left_seconds: gauge(
@@ -13,7 +13,7 @@ export const operatorFamilies = {
   pgswarm_operator_clusters: gauge('Clusters in its hands.'),
 } as const satisfies Families;
 
-/** Counted as they happen. */
+/** Counters and histograms, updated as events occur. */
 export const operatorEventFamilies = {
   pgswarm_operator_round_duration_seconds: histogram(
     'Rounds of all clusters: look, decide, apply.',

@@ -1,4 +1,4 @@
-/** Every Prometheus client has these, under the same names. */
+/** Process metrics, named as in the standard Prometheus client libraries. */
 import { counter, gauge, type Families } from './family';
 
 export const processFamilies = {

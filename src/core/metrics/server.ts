@@ -1,4 +1,4 @@
-/** A server's part of the status as metrics. */
+/** Exposes each server's status as metrics. */
 import { type VolumeSpace } from '../disk-space';
 import { type ReplicationStatus } from '../replication/seen-from-upstream';
 import { type ServerStatus } from '../status';
@@ -91,7 +91,7 @@ export const serverFamilies = {
 
 type ServerSample = Sample<keyof typeof serverFamilies>;
 
-/** What was not heard of is left out, but for the fact that it was not. */
+/** Unknown values are omitted. `pgswarm_server_known` shows whether the server is reporting. */
 export function serverSamples(cluster: string, server: ServerStatus): readonly ServerSample[] {
   const { name, archive } = server;
   const labels = { cluster, server: name };
