@@ -1,25 +1,25 @@
 /**
- * What is in the databases that a person should know of: indexes whose order the image's collation
- * library no longer agrees with, and what a change of primary does not take along. Told by every
- * server of itself, for each has a library of its own.
+ * Database contents that warrant a warning: indexes built with a different collation version than
+ * the image provides, and objects that do not survive a change of primary. Each server reports
+ * separately, because each has its own collation library.
  */
 export interface Contents {
-  /** Of databases where something is the matter. */
+  /** Only databases with a collation version mismatch. */
   readonly collations: readonly CollationsSeen[];
-  /** They are empty after a crash, and on whoever becomes primary (manual: "CREATE TABLE"). */
+  /** Unlogged tables are empty after a crash or promotion (manual: "CREATE TABLE"). */
   readonly unlogged: Named;
-  /** Logical replication slots that people have made: each is on one server only. */
+  /** User-created logical replication slots that exist on only one server. */
   readonly slots: readonly LogicalSlot[];
 }
 
 export interface LogicalSlot {
   readonly name: string;
   readonly active: boolean;
-  /** WAL that is kept for it, in whole steps of 64 MB. */
+  /** The WAL retained by the slot, in multiples of 64 MB. */
   readonly keptBytes: number;
 }
 
-/** A list that is cut short, with its whole length. */
+/** A truncated list of names and the total count. */
 export interface Named {
   readonly count: number;
   readonly names: readonly string[];
@@ -28,16 +28,16 @@ export interface Named {
 export interface CollationsSeen {
   readonly database: string;
   readonly changed: readonly CollationChange[];
-  /** Indexes that are sorted by them. */
+  /** The indexes that depend on the changed collations. */
   readonly indexes: Named;
 }
 
 export interface CollationChange {
-  /** As SQL writes it; null: the database's own. */
+  /** The SQL identifier, or null for the database's default collation. */
   readonly collation: string | null;
-  /** With which the indexes were built. */
+  /** The collation version with which the indexes were built. */
   readonly recorded: string;
-  /** That of the library in the image. */
+  /** The collation version of the library in the image. */
   readonly actual: string;
 }
 
@@ -47,7 +47,7 @@ export const NAMES_MAX = 5;
 export const listNames = ({ count, names }: Named): string =>
   count > names.length ? `${names.join(', ')} and ${count - names.length} more` : names.join(', ');
 
-/** Sentences about what the next primary will not have; none: it will have everything. */
+/** Warnings about objects that the next primary will lack. Empty if there are none. */
 export function leftBehind(contents: Contents | undefined): readonly string[] {
   if (contents === undefined) return [];
   const { unlogged, slots } = contents;
@@ -65,7 +65,10 @@ export function leftBehind(contents: Contents | undefined): readonly string[] {
   ];
 }
 
-/** What puts it right on the primary, in this order (manual: "ALTER COLLATION", Notes). */
+/**
+ * The SQL that repairs the mismatch, to be run in order on the primary (manual: "ALTER COLLATION",
+ * Notes).
+ */
 export function repairOf({ database, changed, indexes }: CollationsSeen): string {
   const name = quote(database);
   const reindex =

@@ -1,9 +1,12 @@
-/** What a schema cannot say of `spec.roles` and `spec.databases`. */
+/** Validation of `spec.roles` and `spec.databases` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
 import { errorAt, quoted, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 
-/** With them a role gets out of PostgreSQL, into the files of the server and to the keys of the cluster. */
+/**
+ * Membership in these roles gives access to the server's files, and therefore to the cluster's
+ * keys.
+ */
 const POWERFUL: readonly string[] = [
   'pg_execute_server_program',
   'pg_read_server_files',
@@ -37,7 +40,7 @@ export function checkDeclared({ roles = [], databases = [], postgres }: SpecDraf
 
 interface Names {
   readonly taken: readonly string[];
-  /** What the cluster is made with, where it cannot be listed again. */
+  /** A name created at bootstrap, which must not be declared again in the list. */
   readonly first?: string;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Roles and databases that the spec declares, against those that are there: the statements that make up the
- * difference. What people have made besides stays, and so does a password that they have set. What pgswarm
- * has given a role, and the spec has no more, is taken away again.
+ * Generates the SQL that reconciles roles and databases with the spec. Objects and passwords that
+ * users created manually are preserved. Anything that pgswarm granted to a role is revoked once it
+ * is removed from the spec.
  */
 import { type DatabaseSpec, type RoleSpec } from '../spec/spec';
 
@@ -12,7 +12,7 @@ export interface RoleSeen {
   readonly memberOf: readonly string[];
   /** `name=value`. */
   readonly settings: readonly string[];
-  /** It may replicate; absent: it may not. */
+  /** The REPLICATION attribute. Absent means false. */
   readonly canReplicate?: boolean;
   readonly canBypassRls?: boolean;
 }
@@ -21,7 +21,7 @@ export interface DatabaseSeen {
   readonly name: string;
   readonly owner: string;
   readonly connectionLimit: number;
-  /** Of ICU, or the collation of the operating system. */
+  /** The ICU locale or the libc collation. */
   readonly locale: string;
   /** `name=value`, for all roles. */
   readonly settings: readonly string[];
@@ -32,7 +32,10 @@ export interface ExtensionSeen {
   readonly version: string;
 }
 
-/** A setting of each role, and of databases with settings: what pgswarm has given it, as JSON. */
+/**
+ * A custom setting that records, as JSON, what pgswarm has granted or set. It is stored on every
+ * declared role and on databases with settings.
+ */
 const GIVEN = 'pgswarm.given';
 interface Given {
   readonly memberOf: readonly string[];
@@ -42,8 +45,8 @@ interface Given {
 }
 
 /**
- * The role alone, so that others may refer to it. One that is missing is made without a password. Who has been
- * locked out since with `NOLOGIN` stays so.
+ * Reconciles only the role itself, so that later statements can refer to it. New roles have no
+ * password. A managed role that a user has since set to `NOLOGIN` stays locked.
  */
 export function roleStatements(role: RoleSpec, seen: RoleSeen | undefined): readonly string[] {
   const [name, limit] = [quoted(role.name), `connection limit ${role.connectionLimit}`];
@@ -55,7 +58,10 @@ export function roleStatements(role: RoleSpec, seen: RoleSeen | undefined): read
   ];
 }
 
-/** To be run in one transaction: the last one notes what the others have done. */
+/**
+ * Run these statements in one transaction, because the last one records the changes made by the
+ * others.
+ */
 export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): readonly string[] {
   const name = quoted(role.name);
   const present = settingsSeen(seen);
@@ -63,7 +69,7 @@ export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): re
   const groups = seen?.memberOf ?? [];
   const attributes = replicationAttributes(role, seen, before);
   const wanted = byLowerCase(role.settings);
-  // What was there before it was declared is a person's.
+  // Memberships that predate the declaration belong to the user and are not recorded as granted.
   const given: Given = {
     memberOf: role.memberOf.filter(
       (group) => before.memberOf.includes(group) || !groups.includes(group),
@@ -113,11 +119,11 @@ interface Settings {
   /** By lower-case name. */
   readonly wanted: ReadonlyMap<string, string>;
   readonly present: ReadonlyMap<string, string>;
-  /** To be noted. */
+  /** The new value of the `GIVEN` setting. */
   readonly given: Given;
 }
 
-/** `subject`: `role "shop"`, `database "shop"`. */
+/** `subject` is an SQL fragment such as `role "shop"` or `database "shop"`. */
 function settingStatements(
   subject: string,
   { wanted, present, given }: Settings,
@@ -134,7 +140,7 @@ function settingStatements(
   ];
 }
 
-/** PostgreSQL spells some names its own way: `DateStyle`. */
+/** Lowercases the names, because PostgreSQL reports some in mixed case, such as `DateStyle`. */
 const settingsSeen = (
   seen: { readonly settings: readonly string[] } | undefined,
 ): ReadonlyMap<string, string> => new Map((seen?.settings ?? []).map(parted));
@@ -142,7 +148,10 @@ const settingsSeen = (
 const byLowerCase = (settings: Readonly<Record<string, string>>): ReadonlyMap<string, string> =>
   new Map(Object.entries(settings).map(([setting, value]) => [setting.toLowerCase(), value]));
 
-/** To be run in one transaction, once the database is there. One that never had settings gets no note. */
+/**
+ * Run these statements in one transaction after the database exists. `GIVEN` is not set on a
+ * database that never had declared settings.
+ */
 export function databaseSettingStatements(
   { name, settings = {} }: DatabaseSpec,
   seen: DatabaseSeen | undefined,
@@ -170,7 +179,7 @@ export function databaseStatements(
   ];
 }
 
-/** Those that are sorted by the operating system's library; all others are ICU's. */
+/** These locales use the libc provider. All others use ICU. */
 const PLAIN_LOCALES: readonly string[] = ['C', 'POSIX', 'C.UTF-8', 'C.utf8'];
 
 function localeClause(locale: string | undefined): string {
@@ -180,7 +189,7 @@ function localeClause(locale: string | undefined): string {
     : ` template template0 locale_provider icu icu_locale ${literal(locale)} locale 'C.UTF-8'`;
 }
 
-/** What no statement can change; null: nothing. */
+/** Describes a difference that SQL cannot reconcile, or returns null. */
 export function databaseProblem(
   { name, locale }: DatabaseSpec,
   seen: DatabaseSeen | undefined,
@@ -189,12 +198,12 @@ export function databaseProblem(
   return `the database ${name} has the locale ${seen.locale}, not ${locale}, and PostgreSQL cannot change it: load a dump into a new database, or write what it has`;
 }
 
-/** `de_DE` is `de-DE` for ICU, and `C.UTF-8` is `C.utf8` for the C library. */
+/** ICU spells `de_DE` as `de-DE`, and libc spells `C.UTF-8` as `C.utf8`. */
 const isSameLocale = (one: string, other: string): boolean =>
   plainLocale(one) === plainLocale(other);
 const plainLocale = (locale: string): string => locale.toLowerCase().replaceAll(/[-_]/g, '');
 
-/** `present`: those in the database. */
+/** `present` lists the extensions installed in the database. */
 export const extensionStatements = (
   { extensions }: DatabaseSpec,
   present: readonly ExtensionSeen[],
@@ -210,7 +219,7 @@ export const extensionStatements = (
     return [`alter extension ${quoted(name)} update to ${literal(version)}`];
   });
 
-/** A role may change its own settings, this one as well. */
+/** Parses `GIVEN` defensively, because a role can change its own settings. */
 function givenBy(note: string | undefined): Given {
   try {
     const { memberOf, settings, replication, bypassrls } = JSON.parse(note ?? '{}') as Record<
@@ -232,8 +241,8 @@ const textsOf = (list: unknown): readonly string[] =>
   Array.isArray(list) ? list.filter((each) => typeof each === 'string') : [];
 
 /**
- * Their values are lists of names. As one string, PostgreSQL would take them for a single name (its source:
- * `GUC_LIST_QUOTE`).
+ * Settings whose values are lists of names. PostgreSQL would treat one quoted string as a single
+ * name (`GUC_LIST_QUOTE` in its source).
  */
 const NAME_LISTS: readonly string[] = [
   'local_preload_libraries',
@@ -253,7 +262,7 @@ const assignment = (setting: string, value: string): string =>
 export const settingStatement = (role: string, setting: string, value: string): string =>
   `alter role ${quoted(role)} set ${assignment(setting, value)}`;
 
-/** `"$user", Public` are `$user` and `public`. */
+/** Splits an identifier list: `"$user", Public` yields `$user` and `public`. */
 const namesIn = (list: string): readonly string[] =>
   [...list.matchAll(/"((?:[^"]|"")*)"|([^\s,"][^,"]*)/gu)].map(([, exact, plain = '']) =>
     exact === undefined ? plain.trim().toLowerCase() : exact.replaceAll('""', '"'),
@@ -266,7 +275,7 @@ function parted(setting: string): readonly [string, string] {
 
 const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 export const quotedName = quoted;
-/** Of an extension, it has two parts. */
+/** Quotes each part separately, because extension parameters have two-part names. */
 const parameter = (name: string): string => name.split('.').map(quoted).join('.');
 export const literal = (value: string): string =>
   `${value.includes('\\') ? ' E' : ''}'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;

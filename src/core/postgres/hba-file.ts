@@ -1,12 +1,13 @@
 /**
- * `pg_hba.conf`: the first line that matches decides (manual: "The pg_hba.conf File"), so the
- * user's lines can neither open the superuser nor the replication role to the network.
+ * Renders `pg_hba.conf`. The first matching line wins (manual: "The pg_hba.conf File"), so the
+ * user's lines, which come last, cannot expose the superuser or the replication role to the
+ * network.
  */
 import { ENDPOINT_ROLE, REPLICATION_ROLE, SUPERUSER_ROLE } from '../names';
 import { type InstanceSettings } from '../protocol';
 import { GENERATED, lines } from './settings';
 
-/** `superusersFrom`: the operators' networks, once somebody has asked for a superuser's login. */
+/** `superusersFrom` lists the operators' networks once a superuser login has been requested. */
 export function renderHba(
   settings: InstanceSettings,
   superusersFrom: readonly string[] = [],
@@ -24,7 +25,7 @@ export function renderHba(
     hbaLine('host', 'all', 'postgres', 'all', 'reject'),
     ...superusersFrom.map((net) => hbaLine('host', 'all', SUPERUSER_ROLE, net, 'scram-sha-256')),
     hbaLine('host', 'all', SUPERUSER_ROLE, 'all', 'reject'),
-    // Endpoints come with TLS, too, whatever their clients do.
+    // Endpoints also connect with TLS, regardless of how their clients connect.
     ...(settings.isTlsRequired === true
       ? [hbaLine('hostnossl', 'all', 'all', 'all', 'reject')]
       : []),
@@ -35,14 +36,17 @@ export function renderHba(
   ]);
 }
 
-/** The user's lines are applied by the endpoints, which see where a client comes from. */
+/** The endpoints enforce the user's rules, because only they see the client's address. */
 const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] => [
   hbaLine('host', database, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', 'all', `+${ENDPOINT_ROLE}`, 'all', 'reject'),
   hbaLine('host', 'all', 'all', subnet, 'scram-sha-256'),
 ];
 
-/** For a copy that is looked at: nobody gets in but through the networks of the operators. */
+/**
+ * The rules for a restored copy under inspection. Remote logins are limited to the operators'
+ * networks.
+ */
 export function renderIsolatedHba(networks: readonly string[]): string {
   return lines([
     GENERATED,

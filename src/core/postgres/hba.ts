@@ -1,6 +1,6 @@
 /**
- * Lines of `pg_hba.conf` (manual: "The pg_hba.conf File"). A line that PostgreSQL cannot read
- * makes it refuse the whole file, and a weak one opens the database: both are found here.
+ * Validates user-supplied `pg_hba.conf` lines (manual: "The pg_hba.conf File"). Detects syntax
+ * errors, which make PostgreSQL reject the whole file, and insecure authentication methods.
  */
 import { errorAt, quoted, warningAt, type Finding } from '../spec/findings';
 import { REPLICATION_ROLE } from '../names';
@@ -15,7 +15,7 @@ const WEAK: Readonly<Record<string, string>> = {
   md5: 'makes hashes that can be used like the password itself',
 };
 
-/** What others on the network could do with them when the connection is not encrypted. */
+/** Methods that are unsafe without TLS, and why. */
 const EXPOSED: Readonly<Record<string, string>> = {
   ident: 'believes the machine of the client, and without TLS whoever takes its address',
   ldap: 'needs the password in clear text, which anybody on the way can read without TLS',
@@ -36,13 +36,13 @@ export function checkHba(path: string, lines: readonly (string | undefined)[]): 
   });
 }
 
-/** Whatever comes over the network matches it. */
+/** Whether the line is a catch-all for network connections. */
 function isForAll(line: string): boolean {
   const [type, database, user, address] = wordsOf(line) ?? [];
   return type === 'host' && database === 'all' && user === 'all' && address === 'all';
 }
 
-/** The first line that matches decides. */
+/** Warns about unreachable lines and a leading catch-all reject. The first matching line wins. */
 function checkOrder(
   at: string,
   line: string,
@@ -60,7 +60,7 @@ function checkOrder(
 }
 
 function checkLine(at: string, line: string): Finding[] {
-  // eslint-disable-next-line no-control-regex -- control characters are what is looked for
+  // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (/[\u0000-\u0008\u000a-\u001f\u007f]/.test(line) || line.trimEnd().endsWith('\\')) {
     const message = 'a line break, or a backslash at the end, would make this line more than one';
     return [errorAt(at, message, 'write each line as an item of its own')];
@@ -70,7 +70,10 @@ function checkLine(at: string, line: string): Finding[] {
   return checkWords(at, words);
 }
 
-/** The line's words with their quotation marks; a comment ends it. Null when a quote is open. */
+/**
+ * Splits a line into tokens, keeping quotation marks and dropping any comment. Returns null for an
+ * unterminated quote.
+ */
 function wordsOf(line: string): string[] | null {
   const words: string[] = [];
   let word = '';
@@ -112,10 +115,10 @@ function checkWords(at: string, words: readonly string[]): Finding[] {
   return [...checkReach(at, database, user), ...checkAddress(at, type, rest)];
 }
 
-/** Roles that pgswarm itself lets in, and nobody else over the network. */
+/** Roles whose network access is controlled only by pgswarm. */
 const OURS: readonly string[] = ['postgres', REPLICATION_ROLE];
 
-/** pgswarm's own lines come first (`renderHba`), and the first that matches decides. */
+/** Warns about lines shadowed by pgswarm's own rules, which come first (`renderHba`). */
 function checkReach(at: string, database: string, user: string): Finding[] {
   if (database.toLowerCase() === 'replication') {
     const message =
@@ -186,7 +189,10 @@ function isIpv4(text: string): boolean {
   return octets.length === 4 && octets.every(isOctet);
 }
 
-/** Groups of four digits, one `::` at most. Scopes and embedded IPv4 are not read. */
+/**
+ * Accepts hexadecimal groups with at most one `::`. Zone IDs and embedded IPv4 addresses are not
+ * supported.
+ */
 function isIpv6(text: string): boolean {
   const halves = text.split('::');
   const groups = halves.flatMap((half) => (half === '' ? [] : half.split(':')));
@@ -200,6 +206,8 @@ function isRange(text: string): boolean {
   return (isIpv4(address) && Number(prefix) <= 32) || (isIpv6(address) && Number(prefix) <= 128);
 }
 
-/** A name, a domain (`.example.com`), or one of the words all, samehost, samenet. */
+/**
+ * Matches a host name, a domain suffix (`.example.com`), or the keywords all, samehost and samenet.
+ */
 const isHost = (text: string): boolean =>
   /^\.?[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9])?$/.test(text) && !/^[\d.]+$/.test(text);

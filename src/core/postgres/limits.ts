@@ -1,10 +1,10 @@
 /**
- * Settings that size what a standby needs for replaying: it must have each of them at least as high
- * as its primary had it (manual: "Hot Standby", Administrator's Overview). Higher ones are brought
- * to the standbys first, lower ones to the primary first.
+ * Settings that must be at least as high on a standby as on its primary for replay to work (manual:
+ * "Hot Standby", Administrator's Overview). Increases are applied to the standbys first, and
+ * decreases to the primary first.
  */
 
-/** With what is in force where a spec says nothing: PostgreSQL's defaults, and one of pgswarm's. */
+/** The default values. All are PostgreSQL's, except `max_wal_senders`, which pgswarm raises. */
 const LIMITS: Readonly<Record<string, number>> = {
   max_connections: 100,
   max_locks_per_transaction: 64,
@@ -17,14 +17,20 @@ export const LIMIT_NAMES: readonly string[] = Object.keys(LIMITS);
 
 export type Limits = Readonly<Record<string, number>>;
 
-/** The value that PostgreSQL would take; null for what is no number, and its own affair. */
+/**
+ * The effective value, or null if it is not an integer. Such values are left for PostgreSQL to
+ * handle.
+ */
 export function limitOf(parameters: Readonly<Record<string, string>>, name: string): number | null {
   const text = parameters[name];
   const value = text === undefined ? LIMITS[name] : Number(text);
   return value !== undefined && Number.isInteger(value) ? value : null;
 }
 
-/** Those that the primary still has higher, with its values: a standby waits with them. */
+/**
+ * The primary's limits that exceed the desired values. A standby keeps these until the primary
+ * lowers them.
+ */
 export function limitsHeldBack(
   parameters: Readonly<Record<string, string>>,
   primary: Limits,

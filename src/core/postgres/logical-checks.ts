@@ -1,12 +1,15 @@
-/** What a schema cannot say of `spec.publications` and `spec.subscriptions`. */
+/** Validation of `spec.publications` and `spec.subscriptions` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
 import { errorAt, quoted, warningAt, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 import { tableIn } from './publications';
 
-/** Of PostgreSQL: without more of them there is one for each of so many subscriptions. */
+/** PostgreSQL's default `max_logical_replication_workers`. Each subscription needs one worker. */
 const WORKERS = 4;
-/** Before, changes are applied as a superuser: triggers of whoever owns a table would run as one. */
+/**
+ * Earlier versions apply changes as a superuser, so a table owner's triggers would run with
+ * superuser privileges.
+ */
 const SUBSCRIBES_SINCE = 16;
 const NAME_BYTES_MAX = 63;
 
@@ -46,11 +49,11 @@ function checkNames(path: string, items: readonly (Named | undefined)[], first: 
       const message = `${quoted(name)} is there already, in the same database`;
       return [errorAt(at, message, 'remove one of them')];
     }
-    // PostgreSQL would cut it off, and pgswarm not find it again.
+    // PostgreSQL would truncate the name, and pgswarm would then fail to find the object.
     if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) {
       return [errorAt(at, `${quoted(name)} has more than 63 bytes`, 'use a shorter name')];
     }
-    // eslint-disable-next-line no-control-regex -- control characters are what is looked for
+    // eslint-disable-next-line no-control-regex -- matches control characters deliberately
     if (!/[\u0000-\u001f\u007f]/.test(name)) return [];
     return [errorAt(at, 'the name has a control character in it', 'write it on one line')];
   });
@@ -63,7 +66,7 @@ function checkTable(at: string, table: string): Finding[] {
   return [errorAt(at, message, hint)];
 }
 
-/** PostgreSQL does not tell capitals from small letters. */
+/** Parameter names are case-insensitive. */
 const parameterOf = ({ postgres }: SpecDraft, wanted: string): string | undefined => {
   const found = Object.entries(postgres?.parameters ?? {}).find(
     ([name]) => name.toLowerCase() === wanted,

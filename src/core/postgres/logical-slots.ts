@@ -1,6 +1,7 @@
 /**
- * Logical replication slots: from where a subscriber goes on. From PostgreSQL 17 on, standbys have copies of
- * those that are made with `failover`; any other one is on one server only, and is lost with its role.
+ * Logical replication slots record where a subscriber resumes. Since PostgreSQL 17, slots created
+ * with `failover` are synchronized to standbys. Any other slot exists on one server and is lost
+ * when the primary changes.
  */
 import { type Lsn } from './lsn';
 
@@ -10,25 +11,31 @@ export const FAILOVER_SLOTS_SINCE = 17;
 /** A row of `pg_replication_slots`. */
 export interface LogicalSlotReport {
   readonly name: string;
-  /** Standbys are to have a copy. */
+  /** The slot should be synchronized to standbys. */
   readonly failover: boolean;
-  /** It is a copy, or was one before its server was promoted. */
+  /** The slot is a synchronized copy, or was one before this server was promoted. */
   readonly synced: boolean;
-  /** A subscriber could go on from it after a promotion: it is valid, and a copy is complete. */
+  /**
+   * A subscriber could resume from the slot after a promotion: it is valid and, if a copy, fully
+   * synchronized.
+   */
   readonly usable: boolean;
-  /** Somebody reads from it now. */
+  /** A consumer is connected. */
   readonly active: boolean;
-  /** Its subscriber has everything up to here; null: it is not known. */
+  /** The LSN that the subscriber has confirmed, or null if unknown. */
   readonly confirmedLsn: Lsn | null;
 }
 
 type Parameters = Readonly<Record<string, string>>;
 
-/** The spec's `wal_level`; PostgreSQL does not tell capitals from small letters. */
+/** Whether the spec's `wal_level` is `logical`. The value is case-insensitive. */
 export const isLogical = ({ wal_level: level }: Parameters): boolean =>
   level?.toLowerCase() === 'logical';
 
-/** There may be failover slots. Without feedback from the standbys PostgreSQL copies none, and the user may refuse it. */
+/**
+ * Whether failover slots are synchronized. This requires `hot_standby_feedback`, which the user can
+ * disable.
+ */
 export const areSlotsCopied = (user: Parameters, majorVersion: number): boolean =>
   isLogical(user) &&
   majorVersion >= FAILOVER_SLOTS_SINCE &&

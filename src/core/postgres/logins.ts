@@ -1,40 +1,43 @@
 /**
- * New passwords without a moment in which somebody is locked out. PostgreSQL has one password for a role, so
- * each change goes to the other one of two logins, `web` and `web_2`; both work until the change is finished.
- * Whoever logs in as `web_2` is `web` from then on (`ALTER ROLE … SET role`), and owns what `web` owns.
+ * Password rotation without downtime. A PostgreSQL role has only one password, so rotations
+ * alternate between two logins, `web` and `web_2`. Both work until the rotation is finished.
+ * Sessions of `web_2` act as `web` (`ALTER ROLE … SET role`), so object ownership is unaffected.
  */
 import { quotedName, settingStatement, type RoleSeen } from './declared';
 
 export interface Login {
-  /** How often the password was changed. */
+  /** The number of password rotations so far. */
   readonly number: number;
-  /** The login from before works, too. */
+  /** The previous login is still valid. */
   readonly isOverlapping: boolean;
 }
 
 export type Logins = Readonly<Record<string, Login>>;
 
 const SECOND = '_2';
-/** Settings of a login: of which role it is one, and which change has given it its password. */
+/** Custom settings that record a login's base role and the rotation that set its password. */
 export const LOGIN_OF = 'pgswarm.login_of';
 export const LOGIN_NUMBER = 'pgswarm.login_number';
 
 const nameOf = (role: string, number: number): string =>
   number % 2 === 0 ? role : `${role}${SECOND}`;
 
-/** As whom clients log in now. */
+/** The user name that clients should currently use. */
 export const loginName = (role: string, login: Login | undefined): string =>
   nameOf(role, login?.number ?? 0);
 
 export interface LoginChange {
   readonly statements: readonly string[];
-  /** What no statement can help. */
+  /** A problem that the statements cannot fix. */
   readonly problem: string | null;
 }
 
 const NOTHING: LoginChange = { statements: [], problem: null };
 
-/** To be run in one transaction. `verifier`: of the new password, where one is needed. */
+/**
+ * Run the statements in one transaction. `verifier` supplies the new password's verifier when
+ * needed.
+ */
 export function loginChange(
   role: string,
   login: Login,
@@ -87,7 +90,7 @@ function opened(
 ): readonly string[] {
   const isSecond = name !== role;
   const own = seen === undefined ? {} : Object.fromEntries(seen.settings.map(parted));
-  // A login begins with the settings of its own, not with those of the role that it then is.
+  // Copy the base role's settings, because a session loads only those of the role that logged in.
   const wanted = isSecond
     ? [
         ...base.settings.map(parted).filter(([setting]) => !setting.startsWith('pgswarm.')),
@@ -113,13 +116,14 @@ function opened(
   ];
 }
 
-/** Nobody logs in by password any more; sessions that are open go on. */
+/** Disables password login. Existing sessions are unaffected. */
 function closed(role: string, name: string, seen: RoleSeen | undefined): readonly string[] {
   if (seen === undefined || valueOf(seen, LOGIN_NUMBER) === CLOSED) return [];
   return [
     `alter role ${quotedName(name)} password null`,
     settingStatement(name, LOGIN_NUMBER, CLOSED),
-    // What pgswarm has taken away is not taken for a person's doing, wherever this data comes to.
+    // Record the removal in the database, so that it is not mistaken for a manual change, even in a
+    // copy of this data.
     ...(name === role ? [settingStatement(name, 'pgswarm.verifier', CLOSED)] : []),
   ];
 }

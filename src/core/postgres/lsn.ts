@@ -1,12 +1,11 @@
 /**
- * A WAL position as PostgreSQL prints it, `X/Y` in hexadecimal (manual: "pg_lsn Type").
- * A string, so that it survives JSON; compared through bigint.
+ * A WAL position in PostgreSQL's hexadecimal `X/Y` notation (manual: "pg_lsn Type"). It is stored
+ * as a string for JSON serialization and compared as a bigint.
  */
 export type Lsn = string;
 
 const FORM = /^([0-9A-F]{1,8})\/([0-9A-F]{1,8})$/i;
 
-/** Whether PostgreSQL would take it for a position. */
 export const isLsn = (text: string): boolean => FORM.test(text);
 
 /** The position as a number of bytes; throws on text that is not an LSN. */
@@ -18,7 +17,7 @@ export function lsnBytes(lsn: Lsn): bigint {
   return (BigInt(`0x${match[1]}`) << 32n) + BigInt(`0x${match[2]}`);
 }
 
-/** The position as PostgreSQL prints it; the reverse of `lsnBytes`. */
+/** The inverse of `lsnBytes`. */
 export function formatLsn(bytes: bigint): Lsn {
   const hexadecimal = (part: bigint): string => part.toString(16).toUpperCase();
   return `${hexadecimal(bytes >> 32n)}/${hexadecimal(bytes & 0xffffffffn)}`;
@@ -26,7 +25,7 @@ export function formatLsn(bytes: bigint): Lsn {
 
 /** Negative when `a` is before `b`, 0 when equal. */
 export function compareLsn(a: Lsn, b: Lsn): number {
-  // Histories have most of their positions in common.
+  // Fast path: timeline histories share most of their LSNs.
   if (a === b) return 0;
   const difference = lsnBytes(a) - lsnBytes(b);
   return difference < 0n ? -1 : difference > 0n ? 1 : 0;
@@ -38,7 +37,7 @@ export function lagBytes(ahead: Lsn, behind: Lsn): number {
   return difference > 0n ? Number(difference) : 0;
 }
 
-/** The largest of those that are known; null when none is. */
+/** The highest known LSN, or null if none is known. */
 export function furthestLsn(lsns: readonly (Lsn | null | undefined)[]): Lsn | null {
   return lsns.reduce<Lsn | null>(
     (far, lsn) => (lsn != null && (far === null || compareLsn(lsn, far) > 0) ? lsn : far),

@@ -1,6 +1,6 @@
 /**
- * Publications of the spec, against those that are there. What was there before it was declared is a person's:
- * it gets what the spec says, and stays when the spec has it no more.
+ * Reconciles publications with the spec. A publication that predates its declaration belongs to the
+ * user. It is updated to match the spec, but is not dropped when the declaration is removed.
  */
 import { type PublicationSpec } from '../spec/spec';
 import { literal, quotedName } from './declared';
@@ -13,23 +13,23 @@ export interface TableName {
 export interface PublicationSeen {
   readonly name: string;
   readonly hasAllTables: boolean;
-  /** `isInherited`: it came with a table of which it is a child. */
+  /** `isInherited` marks a table that was added implicitly as the child of a published table. */
   readonly tables: readonly (TableName & { readonly isInherited: boolean })[];
   readonly schemas: readonly string[];
   readonly publish: readonly string[];
 }
 
-/** A setting of each database: the names of those that pgswarm has made, as JSON. */
+/** A per-database setting that lists the publications created by pgswarm, as JSON. */
 export const PUBLICATIONS_GIVEN = 'pgswarm.publications';
 
 export interface PublicationChange {
-  /** To be run in one transaction; none: all is as declared. */
+  /** Must run in one transaction. Empty if the publication matches the spec. */
   readonly statements: readonly string[];
-  /** What pgswarm has made, after it. */
+  /** The publications that pgswarm owns after this change. */
   readonly given: readonly string[];
 }
 
-/** What makes one publication as declared; `undefined` is wanted of one that the spec has no more. */
+/** Reconciles one publication. `wanted` is undefined if it was removed from the spec. */
 export function publicationChange(
   { name, database }: Pick<PublicationSpec, 'name' | 'database'>,
   wanted: PublicationSpec | undefined,
@@ -60,7 +60,7 @@ const created = (wanted: PublicationSpec): readonly string[] => [
 function corrected(wanted: PublicationSpec, seen: PublicationSeen): readonly string[] {
   const name = quotedName(wanted.name);
   const contents = contentsOf(wanted);
-  // PostgreSQL cannot make one of the other.
+  // PostgreSQL cannot alter a publication to or from FOR ALL TABLES.
   if (seen.hasAllTables !== (contents === null)) {
     return [`drop publication ${name}`, ...created(wanted)];
   }
@@ -75,7 +75,7 @@ function corrected(wanted: PublicationSpec, seen: PublicationSeen): readonly str
 
 const publishOf = ({ publish }: PublicationSpec): string => `publish = '${publish.join(', ')}'`;
 
-/** null: all tables. */
+/** Returns null for a publication of all tables. */
 function contentsOf({ tables, schemas }: PublicationSpec): string | null {
   const names = tables.map((table) => tableText(parseTable(table)));
   const parts = [
@@ -99,14 +99,16 @@ function hasContents({ tables, schemas }: PublicationSpec, seen: PublicationSeen
 export const isSameList = (one: readonly string[], other: readonly string[]): boolean =>
   JSON.stringify([...new Set(one)].toSorted()) === JSON.stringify([...new Set(other)].toSorted());
 
-/** As a statement names it. */
+/** The quoted, schema-qualified name. */
 export const tableText = ({ schema, table }: TableName): string =>
   `${quotedName(schema)}.${quotedName(table)}`;
 
 const PART = String.raw`(?:"((?:[^"]|"")+)"|([^".]+))`;
 const TABLE = new RegExp(`^${PART}\\.${PART}$`, 'u');
 
-/** `public.Order Lines`, or with quotation marks `"v1.0"."a""b"`; null: it is neither. */
+/**
+ * Parses `public.Order Lines` or the quoted form `"v1.0"."a""b"`. Returns null for anything else.
+ */
 export function tableIn(text: string): TableName | null {
   const match = TABLE.exec(text);
   if (match === null) return null;
@@ -116,14 +118,14 @@ export function tableIn(text: string): TableName | null {
   return { schema: bare(schema, plainSchema), table: bare(table, plainTable) };
 }
 
-/** The checks have refused every other text. */
+/** Spec validation has already rejected invalid names. */
 function parseTable(text: string): TableName {
   const name = tableIn(text);
   if (name === null) throw new Error(`${text} is not the name of a table`);
   return name;
 }
 
-/** A person may have changed the setting. */
+/** Parses the setting defensively, because a user may have changed it. */
 export function givenIn(note: string): readonly string[] {
   try {
     const names: unknown = JSON.parse(note);

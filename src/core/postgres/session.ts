@@ -1,21 +1,23 @@
 /**
- * What pgswarm's own sessions ask for when they begin. Files, roles and databases may set defaults for
- * every session (`ALTER ROLE … SET`, `ALTER DATABASE … SET`); what a session asks for itself comes before
- * all of them (manual: "Setting Parameters"). So nothing that users set keeps pgswarm out, ends its
- * sessions, or changes what it reads.
+ * Startup options for pgswarm's own sessions. They take precedence over configuration files, `ALTER
+ * ROLE … SET` and `ALTER DATABASE … SET` (manual: "Setting Parameters"). User settings therefore
+ * cannot lock pgswarm out, terminate its sessions or change its query results.
  */
 
-/** `program`: PostgreSQL's own, which say themselves how they want to read. `user`: of any role. */
+/**
+ * `program` is for PostgreSQL's client programs, which set their own output formats. `user` works
+ * for any role.
+ */
 export type SessionKind = 'superuser' | 'replication' | 'program' | 'user';
 
 interface SessionSetting {
   readonly name: string;
   readonly value: string;
-  /** The major version that brought it. */
+  /** The major version that introduced the setting. */
   readonly since?: number;
 }
 
-/** Without these it may not begin, or not last. */
+/** Overrides settings that could prevent a session from starting or terminate it. */
 const LASTING: readonly SessionSetting[] = [
   { name: 'role', value: 'none' },
   { name: 'local_preload_libraries', value: '' },
@@ -26,17 +28,17 @@ const LASTING: readonly SessionSetting[] = [
   { name: 'idle_in_transaction_session_timeout', value: '0' },
   { name: 'idle_session_timeout', value: '0' },
   { name: 'tcp_user_timeout', value: '0' },
-  // A standby refuses every query of a serializable transaction.
+  // A standby rejects all queries in serializable transactions.
   { name: 'default_transaction_isolation', value: 'read committed' },
 ];
 
-/** The same of those that only a superuser may set. */
+/** Like `LASTING`, but only a superuser may set these. */
 const SUPERUSER_ONLY: readonly SessionSetting[] = [
   { name: 'session_preload_libraries', value: '' },
   { name: 'event_triggers', value: 'off', since: 17 },
 ];
 
-/** What statements mean, how values are written, and how long a plan is thought about. */
+/** Settings that affect statement semantics, output formats and planning time. */
 const READING: readonly SessionSetting[] = [
   { name: 'search_path', value: 'pg_catalog' },
   { name: 'default_transaction_read_only', value: 'off' },
@@ -52,7 +54,10 @@ const READING: readonly SessionSetting[] = [
   { name: 'jit', value: 'off' },
 ];
 
-/** They write even where nobody waits for a synchronous standby, and are not for the log. */
+/**
+ * These sessions must commit without waiting for a synchronous standby, and their statements must
+ * not be logged.
+ */
 const AS_SUPERUSER: readonly SessionSetting[] = [
   { name: 'synchronous_commit', value: 'local' },
   { name: 'log_statement', value: 'none' },
@@ -69,7 +74,7 @@ const SETTINGS: Readonly<Record<SessionKind, readonly SessionSetting[]>> = {
   user: LASTING,
 };
 
-/** For libpq's `options`, and the field of that name in the startup message. */
+/** The value for libpq's `options` parameter, or for the same field of the startup message. */
 export function sessionOptions(
   kind: SessionKind,
   majorVersion: number,

@@ -1,8 +1,8 @@
 /**
- * The text of the configuration files that pgswarm writes into a data directory. They are the same
- * on every server of a cluster apart from names: `standby.signal` alone tells the roles apart, so
- * that a change of role changes no settings. In PostgreSQL the last line wins (manual: "Setting
- * Parameters via the Configuration File"), hence the order: defaults, the user's, the operator's.
+ * Renders the configuration files that pgswarm writes to a data directory. Apart from names, the
+ * main settings are the same on every server. `standby.signal` selects the role, so a role change
+ * does not alter them. The last assignment wins (manual: "Setting Parameters via the Configuration
+ * File"), so the order is defaults, user settings, then the settings that pgswarm requires.
  */
 import { isLogical } from './logical-slots';
 import { LIMIT_NAMES, limitsHeldBack, type Limits } from './limits';
@@ -12,7 +12,7 @@ import { type ArchiveSpec, type LateSpec } from '../spec/spec';
 import { renderSyncNames } from '../replication/sync';
 import { type InstanceSettings, type Place, type SyncSet, type Upstream } from '../protocol';
 
-/** What an instance knows of its machine and of itself. */
+/** Local properties of a server and its host. */
 export interface Machine {
   readonly server: string;
   readonly majorVersion: number;
@@ -21,9 +21,12 @@ export interface Machine {
   readonly passfile: string;
   /** Size of the file system that holds the data volume. */
   readonly volumeBytes: number;
-  /** How PostgreSQL hands WAL to the instance manager, and asks it for WAL. */
+  /**
+   * The command and socket through which PostgreSQL archives and restores WAL via the instance
+   * manager.
+   */
   readonly wal: { readonly command: string; readonly socket: string };
-  /** Absent: connections are not encrypted. */
+  /** Absent if TLS is disabled. */
   readonly tls?: { readonly certificate: string; readonly key: string };
 }
 
@@ -35,58 +38,65 @@ export const SYNC_FILE = 'pgswarm-sync.conf';
 export const SUBSCRIBERS_FILE = 'pgswarm-subscribers.conf';
 export const SUMMARIES_FILE = 'pgswarm-summaries.conf';
 export const LOAD_FILE = 'pgswarm-load.conf';
-/** What holds only until the server is a primary. */
+/** Settings that apply only until the server is a primary. */
 export const RECOVERY_FILE = 'pgswarm-recovery.conf';
-/** The target of a restore in place: the last one, so that it wins. */
+/** The recovery target of an in-place restore. Included last so that it takes precedence. */
 export const RESTORE_FILE = 'pgswarm-restore.conf';
 export const HBA_FILE = 'pg_hba.conf';
 
 const MEGABYTE = 1024 * 1024;
-/** A standby that is away may hold back this part of the volume in WAL, or so much, but never more. */
+/**
+ * Slots may retain this fraction of the volume as WAL for an absent standby, subject to the two
+ * bounds below.
+ */
 export const SLOT_WAL_SHARE = 0.25;
 const SLOT_WAL_MEGABYTES_MIN = 1024;
 const SLOT_WAL_SHARE_MAX = 0.5;
 
 type Parameters = Readonly<Record<string, string>>;
 
-/** Good on a small machine; the user's own values replace them. */
+/** Defaults suitable for a small machine. The user can override them. */
 export function defaultParameters(machine: Machine): Parameters {
   return {
     jit: 'off',
-    // The log is read by programs too.
+    // pgswarm parses the log, so messages must not be translated.
     lc_messages: 'C',
     max_replication_slots: '16',
-    // WAL kept without a slot: a standby whose slot is made a moment late still finds its place.
+    // Retain some WAL without a slot, in case a standby's slot is created slightly late.
     wal_keep_size: '128MB',
-    // One call for the file system, instead of one for each file, before a crash recovery.
+    // Before crash recovery, sync the file system once instead of syncing each file.
     recovery_init_sync_method: 'syncfs',
     max_slot_wal_keep_size: `${slotWalMegabytes(machine.volumeBytes)}MB`,
     max_wal_senders: '16',
   };
 }
 
-/** How much WAL the slots on a volume of this size hold back; 0: the size is not known. */
+/** The limit on WAL retained by slots. `volumeBytes` is 0 if the volume size is unknown. */
 export function slotWalMegabytes(volumeBytes: number): number {
   const share = (part: number): number => Math.floor((volumeBytes * part) / MEGABYTE);
-  // Unknown: as if there were room.
+  // If the size is unknown, assume there is enough disk space.
   const most = volumeBytes === 0 ? Infinity : share(SLOT_WAL_SHARE_MAX);
   return Math.min(Math.max(share(SLOT_WAL_SHARE), SLOT_WAL_MEGABYTES_MIN), most);
 }
 
-/** Fields of the prefix of every log line; `log-line.ts` reads them again. */
+/** The log line prefix that `log-line.ts` parses. */
 export const LOG_LINE_PREFIX = '[%n|%p|%e|%b] %q<%u@%d> ';
 
-/** The file that says that PostgreSQL is being stopped. */
+/** The marker file that exists while PostgreSQL is being stopped. */
 export const leaveMark = (socket: string): string => `${socket}.leave`;
-/** The file that says that PostgreSQL is being promoted, or that an old primary is being replaced. */
+/**
+ * The marker file that exists while PostgreSQL is being promoted or a former primary is being
+ * replaced.
+ */
 export const promoteMark = (socket: string): string => `${socket}.promote`;
-/** Where the histories of all known timelines are, as PostgreSQL wants them. */
+/** The directory with all known timeline history files, in PostgreSQL's format. */
 export const historiesFolder = (socket: string): string => `${socket}.histories`;
 
 /**
- * `recover` is for a recovery that ends where the WAL ends: an answer that is missing must not be taken
- * for that. A promotion asks for a segment that nobody has, and for the histories of timelines: every question
- * delays the first write, so that these are answered without asking anybody.
+ * Builds `restore_command`. Use `recover` if recovery stops at the end of WAL, where a missing
+ * response must not be mistaken for that end. During promotion, PostgreSQL requests history files
+ * and a segment that does not exist. The shell answers these directly, because each request to the
+ * instance manager would add write downtime.
  */
 export function restoreCommand(
   { wal: { command, socket } }: Machine,
@@ -100,7 +110,7 @@ export function restoreCommand(
   ].join('; ');
 }
 
-/** What pgswarm relies on. A spec that sets one of these is refused. */
+/** The settings that pgswarm depends on. A spec that sets one of them is rejected. */
 export function ownedParameters(
   machine: Machine,
   user: Parameters,
@@ -109,10 +119,11 @@ export function ownedParameters(
 ): Parameters {
   const { command, socket } = machine.wal;
   return {
-    // Above 128 it looks like the work of a signal: the archiver leaves at once, and asks again after
-    // the next start. Without a question to anybody: every switchover waits for this.
+    // An exit status above 128 is treated as a signal, so the archiver exits immediately and
+    // retries after the next start. The shell checks the marker itself, because every switchover
+    // waits for this.
     archive_command: `[ ! -e ${leaveMark(socket)} ] || exit 130; exec ${command} ${socket} archive "%f" "%p"`,
-    // On a standby, too: each archive alone can restore the cluster.
+    // Standbys also archive, so that any single archive can restore the cluster.
     archive_mode: 'always',
     archive_timeout: `${Math.round(timeoutMs / 1000)}s`,
     cluster_name: machine.server,
@@ -131,9 +142,9 @@ export function ownedParameters(
     tcp_keepalives_interval: '2',
     unix_socket_directories: machine.socketDirectory,
     wal_level: isLogical(user) ? 'logical' : 'replica',
-    // pg_rewind needs it where data checksums are off, as in an adopted cluster.
+    // Required by pg_rewind if data checksums are off, as in an adopted cluster.
     wal_log_hints: 'on',
-    // A frozen standby must not hold up a stop for the default of 60 s.
+    // A frozen standby must not delay shutdown for the default of 60 s.
     wal_sender_timeout: '5s',
     ...(machine.tls === undefined
       ? {}
@@ -148,9 +159,12 @@ export function ownedParameters(
   };
 }
 
-/** As many as PostgreSQL reserves by default; without one pgswarm is kept out when all others are in use. */
+/**
+ * PostgreSQL's default. Without reserved connections, pgswarm is locked out when clients use all
+ * the others.
+ */
 const RESERVED_MIN = 3;
-/** Of so few none can be spared. */
+/** If `max_connections` is this low, no connections can be spared for the minimum reservation. */
 const CONNECTIONS_FEW = 10;
 
 function reservedConnections(user: Parameters): Parameters {
@@ -160,14 +174,17 @@ function reservedConnections(user: Parameters): Parameters {
   return isEnough || isFew ? {} : { superuser_reserved_connections: String(RESERVED_MIN) };
 }
 
-/** The archives follow the segment in use: it is closed early only for whoever is fed from them. */
+/**
+ * Archives copy the open segment continuously, so forced segment switches are needed only for
+ * standbys that use WAL shipping.
+ */
 const closing = ({
   archive,
   leavesSegmentsOpen,
 }: InstanceSettings): Pick<ArchiveSpec, 'timeoutMs'> =>
   leavesSegmentsOpen === true ? { timeoutMs: 0 } : archive;
 
-/** Every name that `ownedParameters` may set: a spec that sets one of them is refused. */
+/** The names of the settings in `ownedParameters` that a spec must not set. */
 export const OWNED_PARAMETER_NAMES: readonly string[] = Object.keys(
   ownedParameters(
     {
@@ -185,16 +202,16 @@ export const OWNED_PARAMETER_NAMES: readonly string[] = Object.keys(
   ),
 ).filter((name) => name !== 'wal_level');
 
-/** Whoever is fed from the archives asks for the next segment so often while nobody has it. */
+/** How often a standby that uses WAL shipping polls for the next segment. */
 const SHIPPED_EVERY = '1s';
 
 export const GENERATED = '# Written by pgswarm from the spec. Changes made here are lost.';
 
-/** `postgresql.conf`: nothing but the generated files. */
+/** Renders `postgresql.conf`, which only includes the other generated files. */
 export function renderEntry(): string {
   return lines([
     GENERATED,
-    // First, so that the user's own values win.
+    // Included first so that the user's settings take precedence.
     `include_if_exists '${SUBSCRIBERS_FILE}'`,
     `include '${SETTINGS_FILE}'`,
     `include_if_exists '${RECOVERY_FILE}'`,
@@ -206,7 +223,10 @@ export function renderEntry(): string {
   ]);
 }
 
-/** `pgswarm.conf`: everything but the upstream; a standby waits with lower limits than `primary`'s. */
+/**
+ * Renders `pgswarm.conf`, the main settings. A standby does not lower its limits below those in
+ * `primary`.
+ */
 export function renderSettings(
   settings: InstanceSettings,
   machine: Machine,
@@ -230,13 +250,13 @@ export function renderSettings(
   ]);
 }
 
-/** The limits that a standby of this primary does not take from the settings yet. */
+/** The limits that a standby must keep at the primary's higher values for now. */
 export const heldBackBy = (settings: InstanceSettings, machine: Machine, primary: Limits): Limits =>
   limitsHeldBack({ ...defaultParameters(machine), ...userParameters(settings) }, primary);
 
 /**
- * `pgswarm.conf` from before, for a start as a standby: PostgreSQL does not start with a limit that the
- * primary has higher by now.
+ * Raises the limits in an existing `pgswarm.conf` to the primary's, because PostgreSQL does not
+ * start as a standby with lower ones.
  */
 export function withLimitsOf(primary: Limits, text: string): string {
   const raised = limitsHeldBack(limitsIn(text), primary);
@@ -244,7 +264,7 @@ export function withLimitsOf(primary: Limits, text: string): string {
   return `${text}${lines(['', '# what the primary has', ...assignments(mapValues(raised, String))])}`;
 }
 
-/** Those that the text sets; the last line of a name counts. */
+/** Reads the limits from a configuration file. The last assignment of each name wins. */
 const limitsIn = (text: string): Parameters =>
   Object.fromEntries(
     text.split('\n').flatMap((line) => {
@@ -253,7 +273,7 @@ const limitsIn = (text: string): Parameters =>
     }),
   );
 
-/** PostgreSQL does not tell capitals from small letters in a name. */
+/** Lowercases the names, which are case-insensitive in PostgreSQL. */
 export const userParameters = ({ parameters }: Pick<InstanceSettings, 'parameters'>): Parameters =>
   Object.fromEntries(
     Object.entries(parameters).map(([name, value]) => [name.toLowerCase(), value]),
@@ -262,31 +282,33 @@ export const userParameters = ({ parameters }: Pick<InstanceSettings, 'parameter
 const mapValues = (values: Limits, text: (value: number) => string): Parameters =>
   Object.fromEntries(Object.entries(values).map(([name, value]) => [name, text(value)]));
 
-/** For the stream alone, so that it can be taken away: whoever connects from then on is refused. */
+/** A separate password file for streaming. Removing it makes new streaming connections fail. */
 export const streamPassfile = ({ passfile }: Pick<Machine, 'passfile'>): string =>
   `${passfile}.stream`;
 
-/** From where a standby streams. */
+/** The server that a standby streams from. */
 export const sourceOf = (upstream: Upstream): Place => upstream.through ?? upstream;
 
 /**
- * `pgswarm-upstream.conf`: where a standby streams from, if it does. A primary keeps its last one,
- * where it does no harm (manual: "Standby Servers": all of it is used in standby mode only).
+ * Renders `pgswarm-upstream.conf`, a standby's streaming settings. A primary keeps its last
+ * version, which is harmless because the settings apply only in standby mode (manual: "Standby
+ * Servers").
  */
 export function renderUpstream(
   upstream: Upstream | null,
   machine: Machine,
   { copiesSlots = false }: { readonly copiesSlots?: boolean } = {},
 ): string {
-  // Nobody is asked for slots without a connection; PostgreSQL would complain of that again and again.
+  // Disable slot synchronization without a connection, or PostgreSQL would log errors repeatedly.
   const isolated = {
     primary_conninfo: '',
     ...(copiesSlots ? { sync_replication_slots: 'off' } : {}),
   };
-  // In it the primary is asked for its slots (manual: "Replication Slot Synchronization"); the stream has none.
+  // Slot synchronization needs a database name (manual: "Replication Slot Synchronization").
+  // Streaming ignores it.
   const database = copiesSlots ? ' dbname=postgres' : '';
   if (upstream === null) return lines([GENERATED, ...assignments(isolated)]);
-  // Another standby is not asked: PostgreSQL copies slots from a primary only.
+  // PostgreSQL synchronizes slots only from a primary, not from an upstream standby.
   const isCascaded = upstream.through !== undefined;
   const streaming = { ...machine, passfile: streamPassfile(machine) };
   return lines([
@@ -307,7 +329,10 @@ export function renderUpstream(
   ]);
 }
 
-/** Whom the text lets a standby follow; null: nobody. The reverse of `renderUpstream`, without names. */
+/**
+ * The inverse of `renderUpstream`, with the host in place of the server name. Returns null if
+ * streaming is not configured.
+ */
 export function parseUpstream(text: string, systemIdentifier: string): Upstream | null {
   const slot = /^primary_slot_name = '(\w+)'$/m.exec(text)?.[1];
   const connection = /^primary_conninfo = '(.*)'$/m.exec(text)?.[1] ?? '';
@@ -322,15 +347,18 @@ export function parseUpstream(text: string, systemIdentifier: string): Upstream 
   return { server: host, host, ...at, port: Number(port), slot, systemIdentifier };
 }
 
-/** `pgswarm-sync.conf`: for whom a commit waits; without effect while the server is a standby. */
+/**
+ * Renders `pgswarm-sync.conf`, which names the synchronous standbys. It has no effect on a standby.
+ */
 export function renderSync(sync: SyncSet | null): string {
   return lines([GENERATED, ...assignments({ synchronous_standby_names: renderSyncNames(sync) })]);
 }
 
 /**
- * `pgswarm-subscribers.conf`, where there are failover slots: a primary sends from them what these standbys
- * have, and a standby has copies of them. Its feedback keeps VACUUM from removing rows that the copies need, and
- * those of its queries, too.
+ * Renders `pgswarm-subscribers.conf` for clusters with failover slots. The primary sends
+ * subscribers only the changes that the listed standbys have received, and standbys synchronize the
+ * slots. Standby feedback prevents VACUUM from removing rows needed by the synchronized slots, and
+ * also rows needed by standby queries.
  */
 export const renderSubscribers = (slots: readonly string[]): string =>
   lines([
@@ -342,25 +370,29 @@ export const renderSubscribers = (slots: readonly string[]): string =>
     }),
   ]);
 
-/** For whom subscribers wait by that file. */
+/** Reads the standby slots that subscribers wait for from `pgswarm-subscribers.conf`. */
 export const parseSubscribers = (text: string): readonly string[] =>
   /^synchronized_standby_slots = '(.*)'$/m.exec(text)?.[1]?.split(', ').filter(Boolean) ?? [];
 
-/** `pgswarm-summaries.conf`: WAL is not summarized while that would be in the way. */
+/**
+ * Renders `pgswarm-summaries.conf`, which can temporarily disable WAL summarization (see
+ * `summaries.ts`).
+ */
 export const renderSummaries = (isLeftOut: boolean): string =>
   lines([GENERATED, ...assignments(isLeftOut ? { summarize_wal: 'off' } : {})]);
 
 /**
- * `pgswarm-load.conf`: without room for WAL new transactions are read-only, unless they say that they
- * are not: somebody who makes room has to write.
+ * Renders `pgswarm-load.conf`, which makes new transactions read-only when disk space for WAL runs
+ * out. Sessions can override this, because freeing space requires writes.
  */
 export const renderLoad = (isRefused: boolean): string =>
   lines([GENERATED, ...assignments(isRefused ? { default_transaction_read_only: 'on' } : {})]);
 
 /**
- * `pgswarm-recovery.conf`: whoever replays WAL begins every segment with zeros. A segment of a timeline
- * that is left would be renamed into the new one, and its records be taken for the upstream's
- * (`wal-page.ts`). A primary may rename what it has: it writes whole pages.
+ * Renders `pgswarm-recovery.conf`, which disables WAL recycling during recovery. Otherwise a
+ * segment of an abandoned timeline could be renamed into the new one, and its stale records
+ * mistaken for the upstream's (`wal-page.ts`). Recycling is safe on a primary, which writes whole
+ * pages.
  */
 export const renderRecovery = ({ isPrimary, isAboutToChange = false }: Role): string =>
   lines([
@@ -374,14 +406,16 @@ export const renderRecovery = ({ isPrimary, isAboutToChange = false }: Role): st
 export interface Role {
   readonly isPrimary: boolean;
   /**
-   * The primary is about to change. It closes its segment of WAL when it stops, and a promotion begins another:
-   * each server would fill the new one with zeros before it confirms the first record in it, while nobody can
-   * write. Not for longer, because that is how PostgreSQL makes sure of the disk space.
+   * A change of primary is imminent. Both the shutdown and the promotion start a new segment, which
+   * each server would zero-fill before acknowledging its first record, adding write downtime.
+   * Zero-filling is disabled only briefly, because PostgreSQL relies on it to allocate disk space.
    */
   readonly isAboutToChange?: boolean;
 }
 
-/** On a primary the same parameters are for the user's subscriptions. */
+/**
+ * Applied only to standbys, because on a primary these settings affect the user's subscriptions.
+ */
 const FOLLOWING: Parameters = {
   wal_receiver_timeout: '5s',
   wal_receiver_status_interval: '1s',
@@ -392,9 +426,9 @@ const FOLLOWING: Parameters = {
 const REQUIRE_AUTH_SINCE = 16;
 
 /**
- * libpq's connection string to an upstream; dead peers are noticed within about 5 s. With an address
- * nothing is looked up: libpq does that blocking, and a walreceiver that waits for an answer about a
- * name that is gone holds up a promotion for seconds (manual: "libpq: hostaddr").
+ * The libpq connection string for an upstream. Dead peers are detected within about 5 s. Passing
+ * the address avoids libpq's blocking DNS lookup, in which a walreceiver resolving a removed name
+ * can delay promotion by seconds (manual: "libpq: hostaddr").
  */
 export function renderConnection(
   upstream: Place,
@@ -408,9 +442,9 @@ export function renderConnection(
     user: REPLICATION_ROLE,
     passfile: machine.passfile,
     application_name: applicationName,
-    // With TLS, SCRAM binds its proof to the channel: nobody can be in between (RFC 5802).
+    // With TLS, SCRAM channel binding prevents man-in-the-middle attacks (RFC 5802).
     sslmode: upstream.isEncrypted === true ? 'require' : 'prefer',
-    // Whoever answers at this address is not told the password.
+    // Never reveal the password to the server at this address.
     ...(machine.majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
     connect_timeout: 3,
     tcp_user_timeout: 5000,
@@ -427,7 +461,10 @@ export const renderConnectionWords = (parts: Readonly<Record<string, string | nu
     .map(([name, value]) => `${name}=${quoteConnectionValue(String(value))}`)
     .join(' ');
 
-/** The same for programs, whose sessions do more than stream: `primary_conninfo` has 1023 bytes at most. */
+/**
+ * Like `renderConnection`, plus session options for programs that do more than stream.
+ * `primary_conninfo` omits them because it is limited to 1023 bytes.
+ */
 export function renderProgramConnection(
   upstream: Upstream,
   machine: Machine,
@@ -443,7 +480,7 @@ export function renderProgramConnection(
   return [renderConnection(upstream, machine, applicationName), ...words].join(' ');
 }
 
-/** Lines of a configuration file, by name. */
+/** Renders configuration lines, sorted by name. */
 export function assignments(parameters: Parameters): readonly string[] {
   return Object.entries(parameters)
     .toSorted(([a], [b]) => (a < b ? -1 : 1))

@@ -1,6 +1,6 @@
 /**
- * Subscriptions of the spec, against what is here and what the publisher says: the statements that make up the
- * difference, and whether changes arrive. pgswarm knows its own by the name of their slot on the publisher.
+ * Reconciles subscriptions with the spec, using local and publisher state, and detects stalled
+ * replication. pgswarm recognizes its own subscriptions by their slot names.
  */
 import { type LogicalReport } from '../protocol';
 import { type PublisherSpec } from '../spec/spec';
@@ -13,11 +13,14 @@ export interface SubscriptionWanted {
   readonly name: string;
   readonly database: string;
   readonly publications: readonly string[];
-  /** On the publisher; no other subscription has one of this name. */
+  /** The slot on the publisher, unique to this subscription. */
   readonly slot: string;
-  /** For libpq, without the password. */
+  /** The libpq connection string, without the password. */
   readonly connection: string;
-  /** Its commits wait for standbys: what is confirmed to the publisher is never sent again. */
+  /**
+   * Applied commits wait for synchronous standbys, because the publisher never resends confirmed
+   * changes.
+   */
   readonly isSynchronous: boolean;
 }
 
@@ -26,44 +29,47 @@ export interface SubscriptionSeen {
   readonly name: string;
   readonly database: string;
   readonly publications: readonly string[];
-  /** null: a person has taken it away (`slot_name = NONE`). */
+  /** Null if a user detached the slot (`slot_name = NONE`). */
   readonly slot: string | null;
   readonly connection: string;
   readonly isEnabled: boolean;
-  /** Somebody applies its changes, or tries to. */
+  /** An apply worker is running, although it may be failing. */
   readonly hasWorker: boolean;
   readonly synchronousCommit: string;
-  /** Since its statistics were reset. */
+  /** The error count since the last statistics reset. */
   readonly errors: number;
 }
 
-/** What the other side says. */
+/** The state observed on the publisher. */
 export interface PublisherSeen {
   /** `server_version_num` */
   readonly version: number;
-  /** To the microsecond: no other server has the same. */
+  /** The server's start time. With microsecond precision, it identifies the server. */
   readonly startedAt: string;
-  /** Those that there are of the ones that are asked for, and their tables. */
+  /** The requested publications that exist. `tables` lists their tables. */
   readonly publications: readonly string[];
   readonly tables: readonly TableName[];
   /** The tables whose row-level security policies apply to the subscription's role. */
   readonly restricted?: readonly TableName[];
   readonly slot: {
     readonly isActive: boolean;
-    /** The publisher has removed WAL that it still needed. */
+    /** The publisher removed WAL that the slot still needed. */
     readonly isLost: boolean;
     readonly lagBytes: number;
   } | null;
 }
 
-/** What the database has of the publisher's tables. */
+/** The local state of the published tables. */
 export interface TablesSeen {
-  /** Published, and not here. */
+  /** Published tables that do not exist locally. */
   readonly missing: readonly TableName[];
-  /** Not followed yet, with rows and without a unique index: a copy would put the same rows beside them. */
+  /**
+   * Non-empty tables that are not yet subscribed and lack a unique index. The initial copy would
+   * duplicate their rows.
+   */
   readonly filled: readonly TableName[];
   readonly followed: readonly (TableName & { readonly isCopied: boolean })[];
-  /** By the copies that are under way. */
+  /** Bytes transferred by the initial copies in progress. */
   readonly copiedBytes: number;
   /** When this server was started. */
   readonly startedAt: string;
@@ -73,7 +79,7 @@ export type SubscriptionReport = LogicalReport['subscriptions'][number];
 
 export interface SubscriptionChange {
   readonly statements: readonly string[];
-  /** What they cannot help; null: nothing. */
+  /** A problem that the statements cannot fix, or null. */
   readonly problem: string | null;
 }
 
@@ -93,12 +99,13 @@ export function subscriptionChange(
   },
 ): SubscriptionChange {
   if (publisher.startedAt === tables.startedAt) {
-    // CREATE SUBSCRIPTION would wait for itself to end (manual: "CREATE SUBSCRIPTION", "Notes").
+    // CREATE SUBSCRIPTION would hang waiting for its own transaction (manual: "CREATE
+    // SUBSCRIPTION", "Notes").
     return waiting('the publisher is this cluster itself: PostgreSQL follows another one only');
   }
   const unknown = wanted.publications.filter((each) => !publisher.publications.includes(each));
   if (unknown.length > 0) {
-    // PostgreSQL only warns, and then fails at every change from before the publication was made.
+    // PostgreSQL would only warn, then fail on every change that predates the publication.
     return waiting(`the publisher has no publication ${unknown.join(', ')}`);
   }
   const problem = tablesProblem(wanted, tables) ?? rowSecurityProblem(publisher, tables);
@@ -118,7 +125,7 @@ export function subscriptionChange(
     majorVersion >= FAILOVER_SINCE && Math.floor(publisher.version / 10_000) >= FAILOVER_SINCE;
   const options = [
     `slot_name = ${literal(wanted.slot).trim()}`,
-    // Left over from an attempt that was cut short: no table counts on it yet.
+    // Reuse a slot left by an interrupted attempt. No table depends on it yet.
     ...(publisher.slot === null ? [] : ['create_slot = false']),
     ...(hasFailover ? ['failover = true'] : []),
     `synchronous_commit = ${commitOf(wanted)}`,
@@ -127,7 +134,7 @@ export function subscriptionChange(
   return { statements: [create], problem: null };
 }
 
-/** Why none of them can be copied now; null: they can. */
+/** Returns why the initial copy cannot start, or null if it can. */
 function tablesProblem(
   { database }: SubscriptionWanted,
   { missing, filled }: TablesSeen,
@@ -158,7 +165,10 @@ const commitOf = ({ isSynchronous }: SubscriptionWanted): 'on' | 'off' =>
 const listed = ({ publications }: SubscriptionWanted): string =>
   publications.map(quotedName).join(', ');
 
-/** `refreshing`: what to compare the tables by; null: they cannot be looked up anew now. */
+/**
+ * `refreshing` holds the table lists to compare, or null if the subscription cannot be refreshed
+ * now.
+ */
 function corrected(
   wanted: SubscriptionWanted,
   seen: SubscriptionSeen,
@@ -187,7 +197,10 @@ const hasSameTables = ({
   readonly tables: TablesSeen;
 }): boolean => isSameList(publisher.tables.map(tableText), tables.followed.map(tableText));
 
-/** Whoever has this name here, and is not pgswarm's; null: it is. */
+/**
+ * Reports an existing subscription with this name that pgswarm does not own. Otherwise returns
+ * null.
+ */
 export function foreignProblem(
   { slot }: Pick<SubscriptionWanted, 'slot'>,
   seen: SubscriptionSeen | undefined,
@@ -196,7 +209,7 @@ export function foreignProblem(
   return 'it was made by hand, or came with the data of another cluster: drop it, and pgswarm makes it anew';
 }
 
-/** Why changes do not arrive; null: they do. */
+/** Returns why replication is stalled, or null if changes are arriving. */
 export function standstillOf(
   seen: SubscriptionSeen,
   {
@@ -204,7 +217,7 @@ export function standstillOf(
     words,
   }: {
     readonly publisher: Pick<PublisherSeen, 'slot'>;
-    /** What its workers have failed with lately; null: they have not. */
+    /** The workers' recent error message, or null if there is none. */
     readonly words: string | null;
   },
 ): Standstill | null {
@@ -222,11 +235,14 @@ export function standstillOf(
     );
   }
   if (slot.isActive && seen.hasWorker && words === null) return null;
-  // Every change of primary ends its connection for a moment.
+  // This may be transient, because every change of primary briefly interrupts the connection.
   return { problem: words ?? NO_WORKER, mayPass: true };
 }
 
-/** pgswarm makes it anew as soon as it is dropped: TRUNCATE after that could delete what was copied already. */
+/**
+ * TRUNCATE must come first. pgswarm recreates a dropped subscription immediately, so truncating
+ * afterward could delete newly copied rows.
+ */
 export const emptiedFirst = (statements: string): string =>
   `TRUNCATE them first, and then: ${statements}. pgswarm makes it anew`;
 
@@ -235,25 +251,25 @@ const NO_WORKER =
 
 export interface Standstill {
   readonly problem: string;
-  /** It is one only when it lasts. */
+  /** The problem may be transient and matters only if it persists. */
   readonly mayPass: boolean;
 }
 
 const lasting = (problem: string): Standstill => ({ problem, mayPass: false });
 
-/** Of one that the spec has no more. `publisher` is null when it cannot be asked. */
+/** Drops a subscription that was removed from the spec. */
 export function dropStatements(
   { name, slot }: SubscriptionSeen,
   publisher: Pick<PublisherSeen, 'slot'>,
 ): readonly string[] {
   const drop = `drop subscription ${quotedName(name)}`;
   if (slot === null || publisher.slot !== null) return [drop];
-  // PostgreSQL refuses to drop one whose slot it does not find.
+  // DROP SUBSCRIPTION fails if the slot is missing, so detach the slot first.
   const alter = `alter subscription ${quotedName(name)}`;
   return [`${alter} disable`, `${alter} set (slot_name = none)`, drop];
 }
 
-/** What a person can do when the publisher is gone for good. */
+/** Describes a failed drop and how to complete it manually if the publisher is permanently gone. */
 export function undropped(
   {
     name,
@@ -265,7 +281,10 @@ export function undropped(
   return `dropping the subscription ${name}, for whose slot ${slot} the publisher keeps WAL: ${because}. It is tried again; if the publisher is gone for good, run in the database ${database}: ${withoutSlot(name)}`;
 }
 
-/** PostgreSQL drops none whose slot it cannot drop on the publisher. */
+/**
+ * Detaches the slot first, because DROP SUBSCRIPTION fails if it cannot drop the slot on the
+ * publisher.
+ */
 function withoutSlot(name: string): string {
   const alter = `ALTER SUBSCRIPTION ${quotedName(name)}`;
   return `${alter} DISABLE; ${alter} SET (slot_name = NONE); DROP SUBSCRIPTION ${quotedName(name)}`;
@@ -275,8 +294,8 @@ const REQUIRE_AUTH_SINCE = 16;
 const DEFAULT_PORT = '5432';
 
 /**
- * libpq's connection string. It is kept in the catalogue, shown by statistics and written into dumps, so the
- * password is in a file. Whichever host is primary is taken, whoever else answers.
+ * The libpq connection string for a publisher, which selects whichever host is primary. The
+ * password is in a separate file because this string appears in the catalog, statistics and dumps.
  */
 export function renderPublisher(
   { hosts, database, user, tls }: PublisherSpec,
@@ -293,7 +312,8 @@ export function renderPublisher(
     user,
     dbname: database,
     passfile,
-    // With its underscore it is no server's name, for which a commit of the publisher might wait.
+    // Slot names contain an underscore and server names do not, so the publisher cannot mistake
+    // this client for a synchronous standby.
     application_name: slot,
     sslmode: tls === 'required' ? 'require' : 'prefer',
     ...(majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
@@ -301,7 +321,7 @@ export function renderPublisher(
     connect_timeout: 5,
     // Fail instead of omitting rows if a policy appears between our check and the initial copy.
     options: '-c row_security=off',
-    // A subscription's worker does not heed `connect_timeout` (libpq's `PQconnectPoll`).
+    // Subscription workers ignore `connect_timeout`, because they use libpq's `PQconnectPoll`.
     tcp_user_timeout: 10_000,
     keepalives: 1,
     keepalives_idle: 5,
@@ -310,7 +330,7 @@ export function renderPublisher(
   });
 }
 
-/** `db:5433`, `[2001:db8::1]`. */
+/** Parses addresses such as `db:5433` and `[2001:db8::1]`. */
 function placeOf(text: string): { readonly host: string; readonly port: string } {
   const [, bracketed, plain = '', port = DEFAULT_PORT] =
     /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/.exec(text) ?? [];

@@ -1,31 +1,35 @@
 /**
- * WAL summaries (manual: "WAL Summarization") are what incremental backups are made from. A promotion
- * waits for the summarizer up to a minute and then fails, which leaves the server half promoted
- * (`CleanupAfterArchiveRecovery` in xlog.c); an idle summarizer sleeps up to 30 s, and one that is
- * stuck keeps all WAL since then. So it is woken before a promotion, and left out when it lags.
+ * Monitors the WAL summarizer, which incremental backups depend on (manual: "WAL Summarization").
+ * Promotion waits up to a minute for the summarizer and then fails, leaving the server partially
+ * promoted (`CleanupAfterArchiveRecovery` in xlog.c). An idle summarizer sleeps for up to 30 s, and
+ * a stuck one retains all later WAL. It is therefore woken before a promotion, and disabled if it
+ * lags.
  */
 import { lagBytes, type Lsn } from './lsn';
 
-/** The summarizer at one moment; `pid` and `readLsn` are null when none runs. */
+/** A sample of the summarizer's state. `pid` and `readLsn` are null if it is not running. */
 export interface Summarizer {
   readonly isOn: boolean;
   readonly pid: number | null;
   readonly readLsn: Lsn | null;
-  /** How far WAL has been replayed, or written. */
+  /** The replay LSN on a standby, or the write LSN on a primary. */
   readonly walLsn: Lsn;
-  /** Of how many timelines segments are in pg_wal. */
+  /** The number of timelines with segments in pg_wal. */
   readonly timelines: number;
 }
 
-/** The rest of a page; a summarizer that is woken has read all but that within milliseconds. */
+/**
+ * Tolerance for a partial page. Once woken, the summarizer reads everything else within
+ * milliseconds.
+ */
 const NEARLY_BYTES = 64 * 1024;
 
-/** A promotion will not have to wait for it. */
+/** Whether the summarizer is close enough not to delay a promotion. */
 export function keepsUp({ pid, readLsn, walLsn }: Summarizer): boolean {
   return pid !== null && readLsn !== null && lagBytes(walLsn, readLsn) <= NEARLY_BYTES;
 }
 
-/** Woken twice, with enough to read, it has read nothing. */
+/** Whether a lagging summarizer made no progress between two wakeups. */
 export function isStuck(before: Summarizer, now: Summarizer): boolean {
   return (
     before.isOn && now.isOn && !keepsUp(before) && !keepsUp(now) && before.readLsn === now.readLsn
@@ -33,7 +37,7 @@ export function isStuck(before: Summarizer, now: Summarizer): boolean {
 }
 
 /**
- * A new summarizer begins on the oldest timeline of which a segment is left, and is stuck at once
- * when the segment it wants of it is gone: it begins when there is one timeline only.
+ * A new summarizer starts on the oldest timeline in pg_wal and gets stuck if the segment it needs
+ * has been removed. Start it only when a single timeline remains.
  */
 export const mayBegin = ({ timelines }: Summarizer): boolean => timelines === 1;
