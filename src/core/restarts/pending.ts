@@ -1,10 +1,10 @@
 /** Settings that take effect only after a restart. */
 import { type ServerView } from '../situation';
 
-/** Limits that a standby takes over with its next restart, once its primary has them so low. */
+/** The limits that a standby can lower, with a restart, only after its primary has lowered them. */
 export const heldBackOn = ({ report }: ServerView): readonly string[] =>
   report?.settings?.heldBack ?? [];
 
-/** Settings that it takes over with its next restart. */
+/** The settings that take effect at the server's next restart. */
 export const pendingOf = ({ asPrimary, asStandby }: ServerView): readonly string[] =>
   asPrimary?.pendingRestart ?? asStandby?.pendingRestart ?? [];

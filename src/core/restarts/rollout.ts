@@ -1,6 +1,6 @@
 /**
- * When a server may be restarted. A restart that a person has asked for goes on as the person wants
- * it; one that the operator has begun takes no redundancy away that is relied on.
+ * Decides when a server may restart. User-requested restarts proceed as requested. Restarts
+ * initiated by the operator must not remove redundancy that the cluster relies on.
  */
 import { priorityOf } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
@@ -11,32 +11,35 @@ import { heldBackOn, pendingOf } from './pending';
 import { type ServerView, type View } from '../situation';
 import { isToBeRelieved, turnOf } from './turn';
 
-/** The request for which this server is to restart PostgreSQL now. */
+/** The ID of the restart request that this server should execute now, or null. */
 export function restartOrder(view: View, server: ServerView): string | null {
   const { restart, change, restore } = view.state;
   if (restart === null || change !== null || restore !== null) return null;
   if (turnOf(view.state) !== server.name) return null;
-  // A new container comes anyway.
+  // The container will be replaced anyway.
   if (isDrifted(server, view)) return null;
   if (restart.rollout === undefined) return restart.id;
-  // Whoever pauses a cluster wants nothing to happen to it.
+  // Pausing a cluster suspends automatic restarts.
   if (view.state.paused !== null) return null;
   if (isToBeRelieved(view.state) && server === view.primary) return null;
   return isRunning(server) && whyNotNow(view, server.name) !== null ? null : restart.id;
 }
 
-/** Those that can take over at all, whatever is in their way at this moment. */
+/** The unfenced standbys that can become primary, ignoring temporary obstacles. */
 export const successorsOf = (view: View): readonly ServerView[] =>
   candidatesOf(view).filter(({ name }) => !view.state.fenced.includes(name));
 
-/** Who could take over, if a person did not keep it stopped; null when another one can, or nobody ever. */
+/**
+ * A standby that could take over if a user had not fenced it. Null if there is an unfenced
+ * candidate, or no candidate at all.
+ */
 export const fencedSuccessorOf = (view: View): ServerView | null =>
   successorsOf(view).length > 0 ? null : (candidatesOf(view)[0] ?? null);
 
 const candidatesOf = (view: View): readonly ServerView[] =>
   view.servers.filter(({ name }) => name !== view.state.primary && priorityOf(name, view) > 0);
 
-/** Why this server must not be away for a moment now; null when it may. */
+/** Returns why the server must not restart now, or null if it may. */
 export function whyNotNow(view: View, server: string): string | null {
   const { state, primary, spec } = view;
   const others = view.servers.filter(
@@ -62,8 +65,9 @@ export function whyNotNow(view: View, server: string): string | null {
 }
 
 /**
- * It lacks a higher limit that the primary has already, after a failover in the midst of a round:
- * it has stopped replaying, and cannot be promoted before it is restarted (manual: "Hot Standby").
+ * Whether a standby has a lower limit than its primary, as after a failover during a rolling
+ * restart. It has then stopped replaying and cannot be promoted until it restarts (manual: "Hot
+ * Standby").
  */
 function isTooLow({ state, servers, primary }: View, name: string): boolean {
   const standby = servers.find((each) => each.name === name);
@@ -72,7 +76,7 @@ function isTooLow({ state, servers, primary }: View, name: string): boolean {
   return pendingOf(standby).some((each) => LIMIT_NAMES.includes(each) && !awaited.includes(each));
 }
 
-/** A start would still take the limits that the primary had before. */
+/** Whether a restart would still apply the primary's previous limits. */
 function isBehindLimits({ state, servers, primary }: View, name: string): boolean {
   const standby = servers.find((each) => each.name === name);
   if (standby === undefined || primary === null || name === state.primary) return false;

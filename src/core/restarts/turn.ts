@@ -1,20 +1,20 @@
 import { type ClusterState } from '../state';
 
-/** The server whose turn to be restarted it is, by the roles as they are now: they may have changed. */
+/** The next server to restart. Uses the current roles, which may have changed since the request. */
 export function turnOf({ restart, primary }: ClusterState): string | null {
   if (restart === null) return null;
   const { servers, rollout } = restart;
   const [first = null] = servers;
-  // A person's order is the person's.
+  // A user-requested restart keeps the requested order.
   if (rollout === undefined) return first;
   const isBefore = (name: string): boolean => (name === primary) === (rollout.primary === 'first');
   return servers.find(isBefore) ?? first;
 }
 
-/** It is the primary's turn, and a standby takes over first. */
+/** Whether the primary is next and needs a switchover before it restarts. */
 export const isToBeRelieved = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && turnOf(state) === state.primary;
 
-/** Why the primary is relieved in its turn. */
+/** The reason given for the switchover that precedes the primary's restart. */
 export const reasonOfTurn = ({ primary, restart }: ClusterState): string =>
   `${primary ?? ''} has its turn: ${restart?.rollout?.because ?? ''}`;
