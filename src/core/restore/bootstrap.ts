@@ -1,6 +1,6 @@
 /**
- * A cluster whose first data is another one's: a backup in the archive of one of its servers, and
- * the WAL behind that, up to a point. The archive is only ever read.
+ * Bootstraps a cluster from another cluster's archive by restoring a backup and replaying WAL to a
+ * recovery target. The source archive is never modified.
  */
 import { type SpecDraft } from '../spec/draft';
 import { errorAt, quoted, type Finding } from '../spec/findings';
@@ -8,18 +8,18 @@ import { type RestoreSource } from '../spec/generated';
 import { archiveVolumeName } from '../names';
 import { describeTarget, parseTarget, type RestoreTarget, type TargetDocument } from './target';
 
-/** What the first server is to restore. */
+/** The restore instructions for the first server. */
 export interface RestoreOrder {
-  /** Name of the archive volume, on the first server's node; empty with `remoteOf`. */
+  /** The archive volume on the first server's node. Empty if `remoteOf` is set. */
   readonly volume: string;
-  /** The cluster whose copy off site is read instead. */
+  /** The cluster whose off-site copy is read instead of a volume. */
   readonly remoteOf?: string;
   readonly target: RestoreTarget;
-  /** Id of the backup to begin with; null: the newest one that ends before the target. */
+  /** The backup ID, or null for the newest backup that ends before the target. */
   readonly backup: string | null;
 }
 
-/** Only for a document in which the checks found no error. */
+/** Requires a document that passed validation. */
 export function restoreOrder(source: RestoreSource): RestoreOrder {
   const parsed = parseTarget(promoted(source.target));
   const { from, remote, backup = null } = source;
@@ -29,11 +29,11 @@ export function restoreOrder(source: RestoreSource): RestoreOrder {
   return { volume, target, backup, ...(remote === true ? { remoteOf: from ?? '' } : {}) };
 }
 
-/** Which archive is read. */
+/** Names the source archive in messages. */
 export const describeSource = ({ volume, remoteOf }: RestoreOrder): string =>
   remoteOf === undefined ? volume : `the copy off site of ${remoteOf}`;
 
-/** For people, to go on from `restored from …`. */
+/** Completes the phrase `restored from …`. */
 export const describeOrder = (order: RestoreOrder): string => {
   const { target, backup } = order;
   const from = describeSource(order);
@@ -59,7 +59,9 @@ export function checkBootstrap(
   return [...names, ...checkItself(source, { cluster, own }), ...checkTarget(source)];
 }
 
-/** A field that is there but wrong has its own finding; its key is kept. */
+/**
+ * Tests for keys instead of values, because an invalid field keeps its key and has its own finding.
+ */
 function checkNames(source: SourceDraft): Finding[] {
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
   const write = 'name the other cluster and its server, `from` and `server`, or the `volume`';
@@ -86,7 +88,7 @@ function checkRemoteSource(source: SourceDraft, archive: SpecDraft['archive']): 
 
 interface Own {
   readonly cluster: string | undefined;
-  /** Its archive volumes. */
+  /** The new cluster's archive volumes. */
   readonly own: readonly string[];
 }
 
@@ -101,13 +103,13 @@ function checkItself({ from, volume }: SourceDraft, { cluster, own }: Own): Find
 }
 
 function checkTarget({ target }: SourceDraft): Finding[] {
-  // A value that is wrong itself may be the one that was meant.
+  // An invalid value may be the intended target, so avoid a follow-up error.
   if (target === undefined || Object.values(target).includes(undefined)) return [];
   const parsed = parseTarget(promoted(target), `${AT}.target`);
   return parsed.kind === 'findings' ? [...parsed.findings] : [];
 }
 
-/** There is nobody yet who could be asked whether this is the right point. */
+/** Bootstrap always promotes, because it has no step in which a user could confirm the target. */
 const promoted = (target: TargetDocument): TargetDocument => ({ ...target, action: 'promote' });
 
 function volumeOf({ from, server, volume }: Partial<SourceDraft>): string | undefined {

@@ -1,25 +1,29 @@
-/** The settings of a copy that is looked at, until it is accepted. */
+/** The settings of a copy restored in place, which apply until the user accepts it. */
 import { limitOf, type Limits } from '../postgres/limits';
 import { assignments, GENERATED, restoreCommand, type Machine } from '../postgres/settings';
 import { targetParameters, type RestoreTarget } from './target';
 
-/** Prepared transactions come back with the copy, and origins of logical replication: both need places. */
+/**
+ * The copy may contain prepared transactions and replication origins, which need sufficiently high
+ * limits.
+ */
 const PLACES = ['max_prepared_transactions', 'max_locks_per_transaction', 'max_connections'];
 const ORIGINS_MIN = 100;
 
 export interface RestoreSettings {
   readonly target: RestoreTarget;
   readonly machine: Machine;
-  /** Of the spec. */
+  /** The parameters from the spec. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** What the server had whose WAL is replayed, as far as that is known. */
+  /** The known limits of the server that wrote the WAL. */
   readonly limits: Limits;
 }
 
 /**
- * `pgswarm-restore.conf`: how far the copy is replayed, and what it may do then. Its timeline is in no
- * archive, so that one that is given up has never been. Nothing in it speaks to the outside: subscriptions
- * would move the publisher's slots on, and jobs of extensions would run a second time.
+ * Renders `pgswarm-restore.conf`, which sets the recovery target and isolates the copy. Its
+ * timeline is not archived, so a discarded attempt leaves no trace. Background workers are
+ * disabled, because subscriptions would advance the publisher's slots and extension jobs would run
+ * twice.
  */
 export function renderRestore(settings: RestoreSettings): string {
   const { target, machine } = settings;
@@ -29,24 +33,25 @@ export function renderRestore(settings: RestoreSettings): string {
     archive_cleanup_command: '',
     archive_mode: 'off',
     default_transaction_read_only: 'on',
-    // While it answers queries, recovery waits for them, and for ever where a limit was higher.
+    // With hot standby, recovery waits for queries, and pauses indefinitely if the WAL requires a
+    // higher limit.
     hot_standby: 'off',
     max_logical_replication_workers: '0',
-    // Extensions have theirs in these places, too; PostgreSQL goes without.
+    // This also disables the workers of extensions. PostgreSQL itself needs none.
     max_worker_processes: '0',
     primary_conninfo: '',
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
     restore_command: restoreCommand(machine, 'recover'),
-    // What is written while nothing is archived is archived when it is accepted.
+    // Retain the WAL written while archiving is off, so that it can be archived after acceptance.
     wal_keep_size: '1TB',
   };
   return `${[GENERATED, ...assignments(parameters)].join('\n')}\n`;
 }
 
 /**
- * What is left of it when the copy is accepted while transactions are prepared in it: without their
- * places PostgreSQL does not start.
+ * Reduces the restore settings to the raised limits. If an accepted copy contains prepared
+ * transactions, PostgreSQL does not start without them.
  */
 export const keepPlaces = (text: string): string =>
   text

@@ -1,18 +1,17 @@
 /**
- * A restore in place, with the way back. The present data directory is set aside, a copy that was
- * brought up from a backup takes its place, and one is free to look, to try another point, to go back
- * or to accept. In the data volume there are, while it lasts:
+ * The file system steps of a reversible in-place restore. The data directory is set aside and
+ * replaced by a copy restored from a backup. The user can then inspect it, try a different target,
+ * undo the restore or accept it. During a restore, the data volume contains:
  *
- *     restore.json              what is restored, and how far it is: the note
- *     pgdata.new                being filled, or being thrown away: of no value at any time
- *     pgdata.restored           a complete copy that is about to take the place of pgdata
- *     pgdata                    what the server runs on
- *     pgdata.before-restore     what it ran on before; the way back
+ *     restore.json              the note, which records the target and the current phase
+ *     pgdata.new                being filled or deleted; always safe to remove
+ *     pgdata.restored           a complete copy that is about to replace pgdata
+ *     pgdata                    the active data directory
+ *     pgdata.before-restore     the original data directory, kept for undo
  *
- * Every step is one that is done or not done after a crash. Which one is next follows from the names
- * that are there and from the phase in the note, so whoever comes after a crash just goes on. The
- * note alone decides: a copy without a note that wants it is thrown away, and what was set aside is
- * removed only once a note says that the restore is accepted.
+ * Every step is crash-safe. The next step depends only on the existing names and the phase in the
+ * note, so the restore resumes after a crash. The note is authoritative: a copy that no note
+ * requires is deleted, and the original is removed only after the note records acceptance.
  */
 import { type Lsn } from '../postgres/lsn';
 import { type RestoreTarget } from './target';
@@ -25,21 +24,21 @@ export const RESTORE_NAMES = {
   note: 'restore.json',
 } as const;
 
-/** `swapping`, `going back` and `accepting` are under way; in `restored` a person decides. */
+/** `restored` waits for the user's decision. The other phases are transitional. */
 export type RestorePhase = 'swapping' | 'restored' | 'going back' | 'accepting';
 
 /** `restore.json`. */
 export interface RestoreNote {
   readonly id: string;
-  /** Id of the backup. */
+  /** The backup ID. */
   readonly backup: string;
   readonly target: RestoreTarget;
-  /** Up to here there was WAL when it was planned; null: not known. */
+  /** The end of the available WAL when the restore was planned, or null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
   /** ISO 8601. */
   readonly startedAt: string;
   readonly phase: RestorePhase;
-  /** What is different from what was asked for; absent or null: nothing. */
+  /** How the restore deviates from the request. Absent or null if it does not. */
   readonly caveat?: string | null;
   /** As in `RestorePlan`. */
   readonly isBehindAll?: boolean;
@@ -50,19 +49,19 @@ type Name = 'data' | 'rubbish' | 'restored' | 'before';
 export type RestoreStep =
   | { readonly kind: 'rename'; readonly from: Name; readonly to: Name }
   | { readonly kind: 'remove'; readonly name: Name }
-  /** The swap is complete: the note says so from now on. */
+  /** Records in the note that the swap is complete. */
   | { readonly kind: 'note restored' }
   | { readonly kind: 'forget note' };
 
 type Has = (name: Name) => boolean;
 
-/** `none`: without a note. */
+/** `none` applies if there is no note. */
 const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | null>> = {
   none: (has) => removeFirst(['restored'], has),
   swapping: (has) => {
     if (!has('restored')) return { kind: 'note restored' };
     if (!has('data')) return rename('restored', 'data');
-    // What another point has brought back is given up; only what was there at first is kept.
+    // Discard the result of an earlier attempt. Only the original data directory is kept.
     return has('before') ? giveUpData(has) : rename('data', 'before');
   },
   restored: (has) => removeFirst(['restored', 'rubbish'], has),
@@ -74,13 +73,13 @@ const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | n
     removeFirst(['before', 'restored', 'rubbish'], has) ?? { kind: 'forget note' },
 };
 
-/** The next step, given what is in the volume; null when there is nothing left to do. */
+/** The next step for the given directory entries, or null if there is nothing left to do. */
 export const nextRestoreStep = (
   present: readonly string[],
   phase: RestorePhase | null,
 ): RestoreStep | null => NEXT[phase ?? 'none']((name) => present.includes(RESTORE_NAMES[name]));
 
-/** For a moment there may be no data directory: between two renames. */
+/** In these phases, the data directory may be briefly absent between two renames. */
 export const isSwapping = (phase: RestorePhase): boolean =>
   phase === 'swapping' || phase === 'going back';
 

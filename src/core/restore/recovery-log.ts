@@ -1,7 +1,7 @@
 /**
- * What PostgreSQL's log says of a recovery. Nothing else tells why one has ended: a target that was
- * never reached and a segment that cannot be read are one exit code. The words are those of versions
- * 15 to 17 (access/transam/xlogrecovery.c), in English.
+ * Extracts recovery progress from PostgreSQL's log. Only the log shows why recovery ended, since an
+ * unreached target and an unreadable segment produce the same exit code. The patterns match the
+ * English messages of versions 15 to 17 (access/transam/xlogrecovery.c).
  */
 import { parseWalFile } from '../archive/wal-files';
 import { type Lsn } from '../postgres/lsn';
@@ -9,27 +9,32 @@ import { type Lsn } from '../postgres/lsn';
 export interface RecoveryLog {
   readonly redoFromLsn: Lsn | null;
   readonly consistentAtLsn: Lsn | null;
-  /** How far it was when it last said so. */
+  /** The LSN in the latest progress message. */
   readonly progressLsn: Lsn | null;
-  /** Where the last record that was replayed begins. */
+  /** The start of the last replayed record. */
   readonly redoDoneLsn: Lsn | null;
-  /** ISO 8601: end of the last transaction that was replayed. */
+  /** The completion time of the last replayed transaction, in ISO 8601. */
   readonly lastTransactionAt: string | null;
-  /** Why it stopped, when it was at a target: `recovery stopping before commit of transaction 731, …` */
+  /**
+   * The message logged at the target, such as `recovery stopping before commit of transaction 731,
+   * …`.
+   */
   readonly stop: string | null;
   readonly isShutDownAtTarget: boolean;
-  /** The last segment that the archive handed out; null when there was none. */
+  /** The last segment restored from the archive, or null if there was none. */
   readonly lastRestored: string | null;
-  /** What is wrong with the WAL at the place at which reading it ended; null when it just ends. */
+  /** The corruption reported where replay stopped, or null for a normal end of WAL. */
   readonly damage: string | null;
-  /** Settings that must be as high as they were where the WAL comes from. */
+  /** The settings that are too low, with their values on the server that wrote the WAL. */
   readonly tooLow: Readonly<Record<string, number>>;
   readonly failure: string | null;
-  /** The last words of the restore command: lines that are not PostgreSQL's own. */
+  /**
+   * The restore command's last output line. Any line not logged by PostgreSQL is attributed to it.
+   */
   readonly commandWords: string | null;
 }
 
-/** A message of the log, as `LogReader` joins it. */
+/** A log message as assembled by `LogReader`. */
 export interface RecoveryLogEntry {
   /** `LOG`, `FATAL`, … */
   readonly level: string;
@@ -55,11 +60,13 @@ export const NOTHING_LOGGED: RecoveryLog = {
 
 interface Reading {
   readonly pattern: RegExp;
-  /** `group` is what the pattern's parentheses have caught. */
+  /** `group` is the pattern's first capture group. */
   readonly read: (group: string, entry: RecoveryLogEntry, log: RecoveryLog) => Partial<RecoveryLog>;
 }
 
-/** Zeros behind the last record are no damage: so ends a segment that was never filled. */
+/**
+ * Zeros after the last record are not corruption, but the normal end of a partially filled segment.
+ */
 const DAMAGE =
   /^(incorrect resource manager data checksum|invalid magic number|invalid info bits|invalid resource manager ID|record with (incorrect|invalid)|unexpected pageaddr|out-of-sequence timeline|invalid contrecord|there is no contrecord|WAL file is from different|record length \d+ at|invalid block_id|archive file "[^"]*" has wrong size|invalid record (length|offset) at (?!.*got 0$))/;
 
@@ -79,8 +86,8 @@ const READINGS: readonly Reading[] = [
   { pattern: /^(shutdown at recovery target)$/, read: () => ({ isShutDownAtTarget: true }) },
   {
     pattern: /^restored log file "([^"]+)" from archive$/,
-    // What was wrong with a file counts only when reading it was the end. Behind the end the last
-    // good one is read once more.
+    // A read error counts only if it ended replay, so a new segment clears it. After redo is done,
+    // PostgreSQL restores the last good segment again, which must not clear the error.
     read: (name, _, { redoDoneLsn }) =>
       redoDoneLsn === null && parseWalFile(name)?.kind === 'segment'
         ? { lastRestored: name, damage: null }
@@ -90,11 +97,11 @@ const READINGS: readonly Reading[] = [
   { pattern: /(insufficient parameter settings)/, read: (_, entry, log) => readTooLow(entry, log) },
 ];
 
-/** What is known once this message has been read, too. */
+/** Updates the recovery state with one log message. */
 export function readRecoveryLog(log: RecoveryLog, entry: RecoveryLogEntry): RecoveryLog {
   const { level, message, fields } = entry;
   if (fields['pid'] === undefined && level === 'LOG') return { ...log, commandWords: message };
-  // A client that is turned away because the server starts is no failure of the server.
+  // Ignore other backends. A connection rejected during startup is not a server failure.
   if (!['startup', 'postmaster', undefined].includes(fields['backend'])) return log;
   const isFailure = level === 'FATAL' || level === 'PANIC';
   const failure = isFailure ? (log.failure ?? wordsOf(entry)) : log.failure;
@@ -107,7 +114,7 @@ export function readRecoveryLog(log: RecoveryLog, entry: RecoveryLogEntry): Reco
   );
 }
 
-/** `2026-11-21 17:14:59.1+00`, as PostgreSQL prints times where its zone is UTC, in ISO 8601. */
+/** Converts a PostgreSQL UTC timestamp such as `2026-11-21 17:14:59.1+00` to ISO 8601. */
 export function isoTime(text: string): string | null {
   const [, date, time] = /^(\S+) (\S+?)(?:\+00| UTC)$/.exec(text.trim()) ?? [];
   return date === undefined || time === undefined ? null : `${date}T${time}Z`;

@@ -1,4 +1,4 @@
-/** How a recovery has ended, and what that means to whoever wants the database back. */
+/** Classifies the outcome of a recovery and explains it to the user. */
 import {
   nameOfSegment,
   nextSegment,
@@ -11,21 +11,21 @@ import { advance, lossHint } from './later-wal';
 import { isoTime, type RecoveryLog } from './recovery-log';
 import { describeTarget, type RestorePoint, type RestoreTarget } from './target';
 
-/** What the server does after recovery. `failed`: it has ended, and cannot be looked at. */
+/** The server's state after recovery. With `failed`, it has exited and cannot be queried. */
 export type RecoveryEnd = 'paused' | 'promoted' | 'shut down' | 'failed';
 
 export interface RecoveryProblem {
   /** `TargetTooEarly`, `TargetNotReached`, `WalMissing`, `WalDamaged`, … */
   readonly reason: string;
-  /** A sentence: what is wrong, and what to do. */
+  /** Describes the problem and its remedy. */
   readonly message: string;
 }
 
-/** Up to where the database was brought back. */
+/** The point that recovery reached. */
 export interface RestoredTo {
-  /** Behind the last record that was replayed; after a failure perhaps only its beginning. */
+  /** The end of the last replayed record. After a failure, this may be its start instead. */
   readonly lsn: Lsn | null;
-  /** ISO 8601: end of the last transaction that was replayed; null when there was none. */
+  /** The completion time of the last replayed transaction (ISO 8601), or null if there was none. */
   readonly at: string | null;
   readonly timeline: number | null;
 }
@@ -33,27 +33,29 @@ export interface RestoredTo {
 export interface Recovery {
   readonly end: RecoveryEnd;
   readonly restoredTo: RestoredTo;
-  /** One sentence for people, whatever the end. */
+  /** A summary for the user, on success or failure. */
   readonly message: string;
-  /** null: the database is as it was asked for. It may run and still have one: at a hole, `latest` is early. */
+  /**
+   * Null if the target was reached. A running server can still have a problem, because `latest`
+   * stops early at a WAL gap.
+   */
   readonly problem: RecoveryProblem | null;
 }
 
-/** What was seen of a recovery that has ended. */
+/** Observations of a finished recovery. */
 export interface RecoverySeen {
   readonly end: 'paused' | 'promoted' | 'exited';
   readonly log: RecoveryLog;
   readonly target: RestoreTarget;
-  /** By the server itself; null where it was never asked. */
+  /** As reported by the server. Fields are null if it was never queried. */
   readonly replayed: RestoredTo;
-  /** Up to here the archive has WAL, perhaps with holes; null: not known. */
+  /** The end of the archived WAL, which may have gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
   /** As in `ReplayRange`. */
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
 }
 
-/** Judges a recovery that has ended. */
 export function concludeRecovery(seen: RecoverySeen): Recovery {
   const { log, replayed, target } = seen;
   const restoredTo = {
@@ -68,8 +70,9 @@ export function concludeRecovery(seen: RecoverySeen): Recovery {
 }
 
 /**
- * A time from before the backup, by its `backup_label`. PostgreSQL stops at the first commit that is
- * later: it would call the end of the backup restored, with everything that was committed in between.
+ * Rejects a target time before the start time in `backup_label`. PostgreSQL stops at the first
+ * replayed commit after the target, so it would report success although the backup contains later
+ * commits.
  */
 export function refuseBeforeBackup(target: RestoreTarget, label: string): Recovery | null {
   const startedAt = isoTime(/^START TIME: (.+)$/m.exec(label)?.[1] ?? '');
@@ -88,7 +91,7 @@ function endOf({ end, log }: RecoverySeen): RecoveryEnd {
 function problemOf(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
   const { end, log, target } = seen;
   if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(seen, restoredTo);
-  // PostgreSQL pauses by itself, too: when it cannot answer queries with the settings that it has.
+  // PostgreSQL also pauses if its settings are too low for hot standby.
   if (end === 'paused' && log.stop === null) return tooLow(log);
   if (target.point.kind !== 'latest') return null;
   return cutShort(seen, restoredTo);
@@ -160,7 +163,10 @@ const otherwise = ({ log }: RecoverySeen): RecoveryProblem => ({
   message: `recovery has failed: ${log.failure ?? 'PostgreSQL has ended without a word'}`,
 });
 
-/** PostgreSQL takes the first record that it cannot read for the end of the WAL, and says no more. */
+/**
+ * Detects a premature end of replay. PostgreSQL treats the first unreadable record as the end of
+ * WAL without raising an error.
+ */
 function cutShort(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
   const problem =
     (endsInPadding(seen) ? null : damaged(seen, restoredTo)) ??
@@ -195,7 +201,10 @@ function damaged({ log }: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem
   };
 }
 
-/** A segment may end long before it is full; a missing one is missed as a whole. */
+/**
+ * Compares segment numbers, because a segment may be only partly used, whereas missing WAL is a
+ * whole segment.
+ */
 const isEarly = ({ walEndsAtLsn, segmentBytes }: RecoverySeen, { lsn }: RestoredTo): boolean =>
   walEndsAtLsn !== null &&
   lsn !== null &&
@@ -256,7 +265,7 @@ function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
   };
 }
 
-// ── words ────────────────────────────────────────────────────────────────────────────────────
+// ── messages ─────────────────────────────────────────────────────────────────────────────────
 
 const reached = ({ lsn, at }: RestoredTo): string =>
   lsn === null

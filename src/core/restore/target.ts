@@ -1,12 +1,12 @@
 /**
- * The point to which a database is restored: what the user writes, checked and put into one form, and
- * what PostgreSQL is told (manual: "Recovery Target"). Exactly one point is named. Without any,
- * PostgreSQL replays whatever there is; that is only done when it is asked for, as `latest`.
+ * Validates and normalizes a recovery target and converts it to PostgreSQL settings (manual:
+ * "Recovery Target"). Exactly one point is required. Replaying all WAL, which is PostgreSQL's
+ * default, must be requested explicitly as `latest`.
  */
 import { errorAt, fieldPath, quoted, type Finding } from '../spec/findings';
 import { formatLsn, lsnBytes, type Lsn } from '../postgres/lsn';
 
-/** As in a `Restore` document, and as the options of the command line. */
+/** The target as written in a `Restore` document or in command-line options. */
 export interface TargetDocument {
   readonly time?: string | undefined;
   readonly lsn?: string | undefined;
@@ -20,24 +20,27 @@ export interface TargetDocument {
 }
 
 export type RestorePoint =
-  /** ISO 8601 in UTC, with all the digits that the user wrote: PostgreSQL counts microseconds. */
+  /**
+   * ISO 8601 in UTC. All fractional digits are preserved, because PostgreSQL has microsecond
+   * precision.
+   */
   | { readonly kind: 'time'; readonly time: string }
   | { readonly kind: 'lsn'; readonly lsn: Lsn }
   | { readonly kind: 'xid'; readonly xid: string }
-  /** Of a restore point, made by `pg_create_restore_point()`. */
+  /** A restore point created by `pg_create_restore_point()`. */
   | { readonly kind: 'name'; readonly name: string }
   /** The first point at which the backup is consistent. */
   | { readonly kind: 'immediate' }
-  /** The end of the WAL that there is. */
+  /** The end of the available WAL. */
   | { readonly kind: 'latest' };
 
 /**
- * `latest`: of all timelines of the archive that come from the backup's, the one with the highest
- * number; `current`: the one on which the backup was taken.
+ * `latest` is the highest archived timeline that descends from the backup's. `current` is the
+ * timeline on which the backup was taken.
  */
 export type TargetTimeline = 'latest' | 'current' | number;
 
-/** What happens at the point. PostgreSQL pauses only where it can answer queries meanwhile. */
+/** The action at the target. PostgreSQL can pause only if hot standby is enabled. */
 export type TargetAction = (typeof ACTIONS)[number];
 
 export interface RestoreTarget {
@@ -54,12 +57,12 @@ export type ParsedTarget =
 
 const POINTS = ['time', 'lsn', 'xid', 'name', 'immediate', 'latest'] as const;
 const ACTIONS = ['promote', 'pause', 'shutdown'] as const;
-/** Where `recovery_target_inclusive` counts (manual: "Recovery Target"). */
+/** The target kinds to which `recovery_target_inclusive` applies (manual: "Recovery Target"). */
 const WITH_EXCLUSIVE: readonly string[] = ['time', 'lsn', 'xid'];
 const CHOICE = `name one of ${POINTS.join(', ')}`;
 const EXAMPLE_TIME = '2026-11-21T17:14:59Z';
 
-/** The target, or everything that is wrong with it. `at` is its place in the document. */
+/** Returns the target or all validation errors. `at` is the target's path in the document. */
 export function parseTarget(document: TargetDocument, at = 'spec.target'): ParsedTarget {
   const given = POINTS.filter((name) => document[name] !== undefined);
   const points = given.map((name) => parsePoint(name, document, fieldPath(at, name)));
@@ -80,7 +83,7 @@ export function parseTarget(document: TargetDocument, at = 'spec.target'): Parse
   return { kind: 'target', target: { point, isExclusive, timeline, action } };
 }
 
-/** The settings that make PostgreSQL stop there; in effect with `recovery.signal` only. */
+/** The PostgreSQL settings for a target. They take effect only with `recovery.signal`. */
 export function targetParameters(target: RestoreTarget): Readonly<Record<string, string>> {
   const { point, isExclusive, timeline, action } = target;
   return {
@@ -89,19 +92,19 @@ export function targetParameters(target: RestoreTarget): Readonly<Record<string,
       ? { recovery_target_inclusive: isExclusive ? 'off' : 'on' }
       : {}),
     recovery_target_timeline: String(timeline),
-    // Without a point PostgreSQL knows no action: at the end of the WAL it becomes primary.
+    // Without a target, PostgreSQL ignores the action and promotes at the end of WAL.
     ...(point.kind === 'latest' ? {} : { recovery_target_action: action }),
   };
 }
 
-/** The same way, as far as there is WAL. */
+/** Changes a target to the end of WAL on the same timeline. */
 export const toTheEnd = <Target extends RestoreTarget>(target: Target): Target => ({
   ...target,
   point: { kind: 'latest' },
   isExclusive: false,
 });
 
-/** For people, to go on from `restored to …`: `just before transaction 731`. */
+/** Completes the phrase `restored to …`, for example with `just before transaction 731`. */
 export function describeTarget({ point, isExclusive, timeline }: RestoreTarget): string {
   const side = isExclusive ? 'just before ' : '';
   const way = typeof timeline === 'number' ? ` on timeline ${timeline}` : '';
@@ -124,7 +127,8 @@ export function describeTarget({ point, isExclusive, timeline }: RestoreTarget):
 function pointParameters(point: RestorePoint): Readonly<Record<string, string>> {
   switch (point.kind) {
     case 'time':
-      // It reads this before it knows any zone by name: not even Z.
+      // PostgreSQL parses this setting before loading time zone abbreviations, so it rejects even
+      // Z.
       return { recovery_target_time: point.time.replace('T', ' ').replace('Z', '+00') };
     case 'lsn':
       return { recovery_target_lsn: point.lsn };
@@ -169,7 +173,7 @@ function parsePoint(name: PointName, document: TargetDocument, at: string): Rest
 
 const TIME =
   /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:[.,](\d+))?)?\s?(Z|[+-]\d\d(?::?\d\d)?)?$/i;
-/** PostgreSQL would round a longer fraction, perhaps past the commit that is meant. */
+/** PostgreSQL would round a longer fraction, possibly past the intended commit. */
 const FRACTION_DIGITS_MAX = 6;
 
 function parseTime(text: string, at: string): RestorePoint | Finding {
@@ -188,16 +192,18 @@ function parseTime(text: string, at: string): RestorePoint | Finding {
   }
   const moment = momentOf(`${date}T${time}:${seconds}`, zone);
   if (moment === null) return errorAt(at, `there is no time ${quoted(text)}`, write);
-  // Zones shift by whole minutes: the fraction stays as it was written.
+  // Zone offsets are whole minutes, so the fraction is unchanged.
   return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
 }
 
-/** The moment in UTC, without fraction and zone; null when the calendar does not have it. */
+/**
+ * Converts to UTC, without a fraction or zone suffix. Returns null for an invalid date or offset.
+ */
 function momentOf(local: string, zone: string): string | null {
   const asIfUtc = new Date(`${local}Z`);
   if (Number.isNaN(asIfUtc.getTime()) || asIfUtc.toISOString().slice(0, 19) !== local) return null;
   const [, sign, hours, minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? [];
-  // PostgreSQL knows no zone that is further away.
+  // PostgreSQL rejects larger offsets.
   if (Number(hours ?? 0) > 15 || Number(minutes) > 59) return null;
   const eastMinutes = (sign === '-' ? -1 : 1) * (Number(hours ?? 0) * 60 + Number(minutes));
   return new Date(asIfUtc.getTime() - eastMinutes * 60_000).toISOString().slice(0, 19);
@@ -212,7 +218,7 @@ function parsePosition(text: string, at: string): RestorePoint | Finding {
   }
 }
 
-/** Below are the ids of what PostgreSQL itself does (access/transam.h, `FirstNormalTransactionId`). */
+/** Lower transaction IDs are reserved (access/transam.h, `FirstNormalTransactionId`). */
 const XID_MIN = 3n;
 const XID_MAX = 2n ** 64n - 1n;
 const EPOCH = 2n ** 32n;
@@ -223,15 +229,15 @@ function parseXid(given: string | number, at: string): RestorePoint | Finding {
   if (typeof given === 'number' && !Number.isSafeInteger(given)) {
     return errorAt(at, `${text} is not a transaction id`, `${hint}; a long one between quotes`);
   }
-  // WAL holds the lower half alone, and so does PostgreSQL compare. A zero in front would make it
-  // read the number as octal.
+  // WAL stores only the low 32 bits, and PostgreSQL compares only those. Leading zeros are removed
+  // because PostgreSQL would read the number as octal.
   const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= XID_MAX;
   const xid = isNumber ? BigInt(text) % EPOCH : 0n;
   if (xid < XID_MIN) return errorAt(at, `${quoted(text)} is not a transaction id`, hint);
   return { kind: 'xid', xid: String(xid) };
 }
 
-/** `MAXFNAMELEN` without its end (access/xlog_internal.h). */
+/** `MAXFNAMELEN` minus the terminating null byte (access/xlog_internal.h). */
 const NAME_BYTES_MAX = 63;
 
 function parseName(name: string, at: string): RestorePoint | Finding {
@@ -243,7 +249,7 @@ function parseName(name: string, at: string): RestorePoint | Finding {
   return errorAt(at, message, hint);
 }
 
-// ── how ──────────────────────────────────────────────────────────────────────────────────────
+// ── options ──────────────────────────────────────────────────────────────────────────────────
 
 function checkExclusive(
   { exclusive }: TargetDocument,
@@ -278,7 +284,7 @@ function parseAction(
   at: string,
 ): TargetAction | Finding {
   const isLatest = given.includes('latest');
-  // Whoever names a point wants to look first: PostgreSQL's own default, too.
+  // Like PostgreSQL, pause at an explicit target by default, so that the user can inspect the data.
   const wanted = action ?? (isLatest ? 'promote' : 'pause');
   const known = ACTIONS.find((each) => each === wanted);
   if (known === undefined) {

@@ -1,73 +1,80 @@
 /**
- * A restore in place, from the wish to the moment when a person has decided. A point that is asked
- * for is looked at before anything is touched. Then PostgreSQL is stopped everywhere, and the primary
- * runs on a copy that was brought up to the point, for whoever operates the cluster to look at: nobody
- * else can reach it, it is read-only unless told otherwise, and no archive knows its timeline. What was
- * there before is set aside, on every server. Another point may be tried, until a person accepts what
- * is there, or goes back.
+ * The lifecycle of an in-place restore. The target is checked before anything changes. PostgreSQL
+ * is then stopped on all servers, and the primary starts on a copy recovered to the target. Only
+ * administrators can reach the copy, it is read-only by default, and its timeline is not archived.
+ * Every server keeps its previous data. The user can try other targets before accepting or undoing
+ * the restore.
  */
 import type { Lsn } from '../postgres/lsn';
 import type { RestoreTarget } from './target';
 
-/** A point that somebody asks for. */
+/** A request to restore to a recovery target. */
 export interface RestoreWish {
-  /** `r<number>`: never used twice. */
+  /** Has the form `r<number>` and is never reused. */
   readonly id: string;
   readonly target: RestoreTarget;
-  /** The backup to begin with; null: the best one. */
+  /** The backup ID, or null to choose automatically. */
   readonly backup: string | null;
   readonly by: string;
   /** ISO 8601. */
   readonly at: string;
 }
 
-/** `accepted`: the promotion has begun, and there is no way back. */
+/** `accepted` means that promotion has started and the restore can no longer be undone. */
 export type RestoreDecision = 'accept' | 'accepted' | 'undo';
 
-/** In the cluster's record. */
+/** Stored in the state record. */
 export interface RestoreTask {
-  /** The primary at the beginning: the copy is made on its data volume. */
+  /** The primary when the restore started. The copy is created on its data volume. */
   readonly server: string;
-  /** Asked for, and looked at. */
+  /** The request that is being checked. */
   readonly wanted: RestoreWish | null;
-  /** What takes, or has taken, the place of the data; null: nothing was touched yet. */
+  /**
+   * The request whose copy is replacing or has replaced the data. Null if nothing has changed yet.
+   */
   readonly current: RestoreWish | null;
   readonly decision: RestoreDecision | null;
-  /** ISO 8601: since when nobody can write. Absent: nothing was touched, or an earlier version did it. */
+  /**
+   * The start of write downtime, in ISO 8601. Absent if nothing has changed yet, or if an older
+   * version wrote the record.
+   */
   readonly stoppedAt?: string;
 }
 
-/** How the last one ended. */
+/** The outcome of the last restore. */
 export interface RestoreResult {
   readonly id: string;
   /** ISO 8601. */
   readonly at: string;
   readonly outcome: 'refused' | 'accepted' | 'undone';
-  /** A sentence. */
+  /** A message for the user. */
   readonly words: string;
 }
 
-/** What an instance says of a point before anything is touched. */
+/** An instance manager's check of a recovery target, made before any data changes. */
 export interface RestoreProspect {
   readonly id: string;
   readonly isPossible: boolean;
-  /** From which backup, or why it cannot be reached. */
+  /** Names the chosen backup, or explains why the target is unreachable. */
   readonly words: string;
 }
 
-/** What an instance says of the copy in the place of its data. */
+/** An instance manager's report on the copy that replaced its data directory. */
 export interface RestoreProgress {
   readonly id: string;
-  /** `ended`: there is no more WAL, and the point was not in it. */
+  /** `ended` means that the WAL ended before the target. */
   readonly state: 'replaying' | 'reached' | 'ended';
-  /** How far it has been replayed; null before it could be asked. */
+  /** The replay LSN, or null until it is known. */
   readonly lsn: Lsn | null;
-  /** ISO 8601: end of the last transaction that was replayed; null: none, or not known. */
+  /**
+   * The completion time of the last replayed transaction (ISO 8601). Null if there is none or it is
+   * unknown.
+   */
   readonly lastCommitAt: string | null;
-  /** What is to be known before it is accepted; absent: nothing. */
+  /** A notice that the user should read before accepting the restore. */
   readonly remark?: string;
 }
 
-/** PostgreSQL runs, or is about to, on a restored copy, and changes of role have to wait. */
+/** Whether PostgreSQL is running, or about to run, on a restored copy. Role changes must wait. */
 export const isRestoring = ({ restore }: { readonly restore: RestoreTask | null }): boolean =>
   restore !== null && restore.current !== null;

@@ -1,12 +1,15 @@
 /**
- * The configuration of a PostgreSQL that nobody but the instance manager can reach, on a copy that
- * will be thrown away. Nothing of the configuration in the copy is used: it names the cluster's
- * port, its archive and its upstream.
+ * Configures an isolated PostgreSQL server on a temporary copy. By default, only the instance
+ * manager can reach it. The copy's own configuration is ignored, because it refers to the cluster's
+ * port, archive and upstream.
  */
 import { assignments, LOG_LINE_PREFIX } from '../postgres/settings';
 import { targetParameters, type RestoreTarget } from './target';
 
-/** A server that answers queries during recovery needs at least these (manual: "Hot Standby"). */
+/**
+ * The settings with minimum values for hot standby, and their pg_controldata labels (manual: "Hot
+ * Standby").
+ */
 const MINIMUMS = {
   max_connections: 'max_connections setting',
   max_worker_processes: 'max_worker_processes setting',
@@ -17,7 +20,7 @@ const MINIMUMS = {
 
 export type Minimums = Readonly<Record<string, number>>;
 
-/** What the copy needs, from the output of pg_controldata in English. */
+/** Reads the copy's minimum settings from the English output of pg_controldata. */
 export function parseMinimums(text: string): Minimums {
   return Object.fromEntries(
     Object.entries(MINIMUMS).flatMap(([name, label]) => {
@@ -27,7 +30,7 @@ export function parseMinimums(text: string): Minimums {
   );
 }
 
-/** The larger value of each. */
+/** Takes the maximum of each setting. */
 export const raise = (minimums: Minimums, seen: Minimums): Minimums =>
   Object.entries(seen).reduce(
     (before, [name, value]) => ({ ...before, [name]: Math.max(before[name] ?? 0, value) }),
@@ -41,9 +44,12 @@ export interface ThrowawaySettings {
   readonly target: RestoreTarget;
   readonly minimums: Minimums;
   readonly isOpen: boolean;
-  /** What the data needs to be read, such as `shared_preload_libraries` of an index type. */
+  /** Settings needed to read the data, such as `shared_preload_libraries` for an index type. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** It will be a server's data: what it writes from the target on is to be archived later. */
+  /**
+   * The copy will become a server's data directory, so WAL written after the target must be
+   * archived later.
+   */
   readonly isKept: boolean;
 }
 
@@ -63,7 +69,7 @@ export function renderThrowawaySettings(settings: ThrowawaySettings): string {
       ...Object.fromEntries(needed),
       ...targetParameters(target),
       listen_addresses: isOpen ? '*' : '',
-      // Nothing that is written into it stays.
+      // Any writes would be discarded with the copy.
       ...(isOpen ? { default_transaction_read_only: 'on' } : {}),
       port: String(port),
       restore_command: restoreCommand,
@@ -73,30 +79,30 @@ export function renderThrowawaySettings(settings: ThrowawaySettings): string {
 }
 
 /**
- * `pg_hba.conf`. Closed, it is a second door: the socket lies in a directory that nobody else can enter.
- * `users` are the lines of the spec, for a copy that people may look at; as in the cluster itself they
- * open neither the superuser nor replication to the network.
+ * Renders `pg_hba.conf`. For a closed copy, it is a second line of defense after the private socket
+ * directory. `users` holds the spec's lines if users may connect. As in the cluster, they cannot
+ * expose the superuser or replication to the network.
  */
 export const renderThrowawayHba = (users: readonly string[]): string =>
   text([
     'local all postgres peer',
-    // Its socket is in a folder that only the user postgres can enter.
+    // Trust is safe because only the postgres user can access the socket directory.
     'local all all trust',
     'host all postgres all reject',
     'host replication all all reject',
     ...users,
   ]);
 
-/** It shares a machine with a server that matters more. */
+/** Limits resource use, because the copy shares a machine with a live server. */
 const FRUGAL: Readonly<Record<string, string>> = {
   jit: 'off',
   shared_buffers: '128MB',
   temp_file_limit: '1GB',
 };
 
-/** What keeps it apart from the world, whatever anybody wishes. */
+/** Isolation settings, which user parameters cannot override. */
 const ALONE: Readonly<Record<string, string>> = {
-  // A copy has its tablespaces within itself.
+  // A copy keeps its tablespaces inside its data directory.
   allow_in_place_tablespaces: 'on',
   archive_mode: 'off',
   autovacuum: 'off',
@@ -105,30 +111,30 @@ const ALONE: Readonly<Record<string, string>> = {
   log_destination: 'stderr',
   log_line_prefix: LOG_LINE_PREFIX,
   log_min_messages: 'warning',
-  // Until it is consistent the log alone says how far it is.
+  // Until consistency is reached, the log is the only source of progress.
   log_startup_progress_interval: '1s',
   log_timezone: 'UTC',
   logging_collector: 'off',
-  // It would continue the subscriptions of the original.
+  // Otherwise the copy would resume the original's subscriptions.
   max_logical_replication_workers: '0',
-  // The origins of logical replication in the WAL need places; slots it has none.
+  // The copy has no slots, but this setting also limits the replication origins replayed from WAL.
   max_replication_slots: '100',
   primary_conninfo: '',
   synchronous_standby_names: '',
   unix_socket_permissions: '0700',
-  // It is lost with the machine: nothing has to be durable.
+  // The copy does not have to survive a crash.
   fsync: 'off',
   full_page_writes: 'off',
 };
 
 /**
- * With archiving on, but nothing to archive with, PostgreSQL notes which files wait. Files are synced
- * when it has been stopped.
+ * With `archive_mode` on and no archive command, PostgreSQL marks files as ready for later
+ * archiving. The files are synced after the server stops.
  */
 const KEPT: Readonly<Record<string, string>> = {
   archive_mode: 'on',
   full_page_writes: 'on',
-  // Standbys will have copies of its segments (`renderRecovery`).
+  // Standbys will receive copies of these segments; see `renderRecovery`.
   wal_recycle: 'off',
 };
 

@@ -1,7 +1,8 @@
 /**
- * A restore that is rehearsed on a copy, beside the cluster and without touching it. A drill shows
- * that the data can be had back, and is thrown away at once; a preview is brought to a point, and kept
- * for a while to be looked at. One at a time in a cluster; whoever leads goes on with it.
+ * Restores to a temporary copy without affecting the cluster. A restore drill verifies that the
+ * data is recoverable and discards the copy immediately. A preview recovers to a target and keeps
+ * the copy for inspection. A cluster runs one at a time, and the task survives a change of leading
+ * operator.
  */
 import { formatDuration } from '../spec/quantities';
 import { type RecoveryProblem, type RestoredTo } from './recovery';
@@ -9,37 +10,40 @@ import { describeTarget, type RestoreTarget } from './target';
 
 export type TrialKind = 'drill' | 'preview';
 
-/** What is asked for; who does it is decided when it begins. */
+/** A request for a drill or preview. The server is chosen when it starts. */
 export interface TrialRequest {
   readonly kind: TrialKind;
   readonly target: RestoreTarget;
-  /** Id of the backup to begin with; null: the one that leads there. */
+  /** The backup ID, or null to choose automatically. */
   readonly backup: string | null;
-  /** null: a standby if there is one. */
+  /** If null, a standby is preferred. */
   readonly server: string | null;
-  /** For drills: from the copy off site, as if every archive was lost. */
+  /** For drills: restore from the off-site copy, as if all local archives were lost. */
   readonly isRemote?: true;
   readonly by: string;
   /** ISO 8601. */
   readonly at: string;
 }
 
-/** What an instance is asked to do, once. */
+/** Instructs an instance manager to run one drill or preview. */
 export interface TrialOrder {
   readonly id: string;
   readonly kind: TrialKind;
   readonly target: RestoreTarget;
   readonly backup: string | null;
-  /** What must be true of the restored data, as a query of the cluster's database; for drills. */
+  /** For drills: a query on the cluster's database that must return true for the restored data. */
   readonly query: string | null;
-  /** From the copy off site; only for who knows it, as others would read their own archive. */
+  /**
+   * Restore from the off-site copy. Send this only to instance managers that support it, since
+   * others would read their local archive.
+   */
   readonly isRemote?: true;
 }
 
-/** In the cluster's record. */
+/** Stored in the state record. */
 export interface TrialTask {
   readonly request: TrialRequest;
-  /** null: not begun. */
+  /** Null until the task starts. */
   readonly begun: {
     readonly server: string;
     readonly order: TrialOrder;
@@ -48,26 +52,29 @@ export interface TrialTask {
   } | null;
 }
 
-/** What an instance says of the order that it was given. */
+/** An instance manager's progress on a drill or preview. */
 export interface TrialWork {
   readonly id: string;
-  /** `ready`: a preview that can be looked at. `given up`: the server has something better to do. */
+  /**
+   * `ready` means that a preview accepts connections. `given up` means that the server cancelled it
+   * for higher-priority work.
+   */
   readonly state: 'running' | 'ready' | 'ended' | 'given up';
   readonly words: string;
-  /** null until the point was reached, or was not. */
+  /** Null until recovery succeeds or fails. */
   readonly outcome: TrialOutcome | null;
 }
 
 export interface TrialOutcome {
-  /** null: it did not come so far. */
+  /** Null if the restore failed before a backup was chosen. */
   readonly backup: string | null;
   readonly restoredTo: RestoredTo | null;
   readonly durations: RestoreDurations;
-  /** null: the data can be had back. */
+  /** Null if the data is recoverable. */
   readonly problem: RecoveryProblem | null;
 }
 
-/** 0 for what was not come to. */
+/** A phase that was not reached has a duration of 0. */
 export interface RestoreDurations {
   readonly unpackMs: number;
   readonly recoverMs: number;
@@ -76,17 +83,17 @@ export interface RestoreDurations {
 
 export const NO_TIME: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
 
-/** How the last one of its kind ended. */
+/** The outcome of the last drill or preview. */
 export interface TrialResult extends TrialOutcome {
   readonly id: string;
   readonly server: string;
-  /** It was restored from the copy off site. */
+  /** Set if the source was the off-site copy. */
   readonly isRemote?: true;
   /** ISO 8601. */
   readonly at: string;
 }
 
-/** A drill goes as far as there is WAL: it is the newest data that is wanted when all is lost. */
+/** A drill replays all WAL, because disaster recovery needs the newest data. */
 export const TEST_TARGET: RestoreTarget = {
   point: { kind: 'latest' },
   isExclusive: false,
@@ -94,7 +101,7 @@ export const TEST_TARGET: RestoreTarget = {
   action: 'promote',
 };
 
-/** A preview that can be looked at goes by itself after this long. */
+/** A preview expires this long after it becomes ready. */
 export const PREVIEW_KEPT_MS = 2 * 3_600_000;
 
 /** `a restore test`, `a preview of 2026-11-21T17:14:59Z`. */
@@ -107,7 +114,7 @@ export function describeTrial({
   return isRemote === true ? 'a restore test from off site' : 'a restore test';
 }
 
-/** For a sentence: `in 4s of backup b1, up to 0/3000060, the last transaction being of …`. */
+/** A sentence fragment with the duration, the backup and the point reached. */
 export function outcomeText({ backup, restoredTo, durations }: TrialOutcome): string {
   const { unpackMs, recoverMs } = durations;
   const from = backup === null ? '' : ` of backup ${backup}`;

@@ -1,12 +1,12 @@
 /**
- * What pg_waldump prints of the WAL that decides where a recovery may stop: the ends of transactions,
- * restore points, and what is destroyed before its transaction has committed. The words are those of
- * versions 15 to 17 (access/rmgrdesc).
+ * Parses the pg_waldump records that determine where recovery can stop: transaction ends, restore
+ * points, and destructive changes that take effect before commit. The patterns match versions 15 to
+ * 17 (access/rmgrdesc).
  */
 import { type Lsn } from '../postgres/lsn';
 
 export type WalMark =
-  /** A transaction has committed or was rolled back; `at` in ISO 8601, with microseconds. */
+  /** A commit or abort. `at` is ISO 8601 with microseconds. */
   | {
       readonly kind: 'end';
       readonly lsn: Lsn;
@@ -16,9 +16,9 @@ export type WalMark =
     }
   /** A restore point. */
   | { readonly kind: 'name'; readonly lsn: Lsn; readonly name: string }
-  /** Which transactions were under way: none behind a shutdown. */
+  /** The running transactions. The list is empty after a shutdown. */
   | { readonly kind: 'running'; readonly lsn: Lsn; readonly xids: readonly string[] }
-  /** A row of a shared catalog was changed in place, which only those of pg_database are. */
+  /** An in-place update of a shared catalog row, which happens only in pg_database. */
   | { readonly kind: 'changed in place'; readonly lsn: Lsn; readonly row: string }
   /** A row of a shared catalog was deleted. */
   | { readonly kind: 'deleted'; readonly lsn: Lsn; readonly row: string; readonly xid: string }
@@ -30,17 +30,17 @@ export const MARKING = ['Heap', 'Standby', 'Tablespace', 'Transaction', 'XLOG'] 
 export type Marking = (typeof MARKING)[number];
 
 const RECORD = /^rmgr: (\w+)\s.*?, tx:\s*(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+),.*? desc: (.*)$/;
-/** The time zone is UTC: `programEnvironment` says so. */
+/** `programEnvironment` sets the time zone to UTC. */
 const END =
   /^(COMMIT|ABORT)(?:_PREPARED)? (?:(\d+): )?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?) UTC/;
-/** Of the tablespace pg_global, in which only catalogs are that all databases share. */
+/** Matches rows in the pg_global tablespace, which contains only shared catalogs. */
 const SHARED_ROW =
   /^(INPLACE|DELETE) .*?\boff:? (\d+).*?blkref #0: rel (1664\/0\/\d+) .*?blk (\d+)/;
 
-/** The position at which a record begins; null when the line is of none. */
+/** The start LSN of a record, or null if the line does not describe a record. */
 export const lsnOfRecord = (line: string): Lsn | null => normal(RECORD.exec(line)?.[3]);
 
-/** null: the line says nothing of interest here. */
+/** Returns null for irrelevant lines. */
 export function parseMark(line: string): WalMark | null {
   const [, manager, xid = '', position, words = ''] = RECORD.exec(line) ?? [];
   const lsn = normal(position);
@@ -73,7 +73,7 @@ function endOf(words: string, lsn: Lsn, own: string): WalMark | null {
 function pointOf(words: string, lsn: Lsn): WalMark | null {
   const name = /^RESTORE_POINT (.*)$/.exec(words)?.[1];
   if (name !== undefined) return { kind: 'name', lsn, name };
-  // Nothing that can be half done outlives it.
+  // No unfinished drop can still be running after a shutdown or the end of recovery.
   const isStart = /^(CHECKPOINT_SHUTDOWN|END_OF_RECOVERY)/.test(words);
   return isStart ? { kind: 'running', lsn, xids: [] } : null;
 }
@@ -90,6 +90,6 @@ function rowOf(words: string, lsn: Lsn, xid: string): WalMark | null {
 const listed = (words: string): readonly string[] =>
   /\d xacts: ([\d ]+)/.exec(words)?.[1]?.trim().split(' ') ?? [];
 
-/** pg_waldump fills positions up with zeros, PostgreSQL does not. */
+/** Removes pg_waldump's zero padding to match the server's LSN format. */
 const normal = (lsn: string | undefined): Lsn | null =>
   lsn?.replace(/\/0*(?=[0-9A-F])/, '/') ?? null;

@@ -1,14 +1,14 @@
 /**
- * Whether the data is whole where a recovery stops. Nearly everything that a transaction destroys goes
- * when its commit is replayed. `DROP DATABASE` marks the database as invalid in place, makes a
- * checkpoint, removes the files, and commits last (commands/dbcommands.c, `dropdb`); `DROP TABLESPACE`
- * removes the directories before it commits, too. Replay that stops just before such a commit has a
- * database in its catalog that nobody can open.
+ * Checks whether recovery would stop in the middle of a destructive operation. Most drops take
+ * effect when their commit is replayed. However, `DROP DATABASE` marks the database invalid in
+ * place, checkpoints and removes the files before it commits (commands/dbcommands.c, `dropdb`).
+ * `DROP TABLESPACE` also removes its directories first. Stopping just before such a commit leaves a
+ * catalog entry for an unusable object.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type WalMark } from './wal-marks';
 
-/** Replay ends before the record at `lsn`, or behind it. */
+/** Replay stops after the record at `lsn` if `isIncluded` is set, and before it otherwise. */
 export interface Stop {
   readonly lsn: Lsn;
   readonly isIncluded: boolean;
@@ -17,19 +17,22 @@ export interface Stop {
 export type Wholeness =
   | { readonly kind: 'whole' }
   | { readonly kind: 'half done'; readonly what: Destruction['what']; readonly beforeLsn: Lsn }
-  /** A transaction that began before these marks may have destroyed something: what is further back? */
+  /**
+   * A transaction that started before these marks may have dropped something, so earlier WAL must
+   * be read.
+   */
   | { readonly kind: 'unknown' };
 
 interface Destruction {
   readonly what: 'DROP DATABASE' | 'DROP TABLESPACE';
   readonly xid: string;
-  /** With this record it begins. */
+  /** The first record of the operation. */
   readonly fromLsn: Lsn;
-  /** From this one on its transaction is known to be under way. */
+  /** The first record at which the transaction is known to be running. */
   readonly sinceLsn: Lsn;
 }
 
-/** The marks up to the stop, or a little further, without a hole, in their order. */
+/** `marks` must be in WAL order, without gaps, and extend at least to the stop. */
 export function judgeStop(marks: readonly WalMark[], stop: Stop): Wholeness {
   const replayed = marks.filter((mark) => isReplayed(mark.lsn, stop));
   const [first] = destructions(marks)
@@ -39,7 +42,7 @@ export function judgeStop(marks: readonly WalMark[], stop: Stop): Wholeness {
   return isSeen(replayed) ? { kind: 'whole' } : { kind: 'unknown' };
 }
 
-/** How many transactions were committed from one stop up to another, later one. */
+/** Counts the commits between two stops. */
 export const commitsBetween = (marks: readonly WalMark[], from: Stop, to: Stop): number =>
   marks.filter(
     (mark) =>
@@ -53,7 +56,7 @@ const isReplayed = (lsn: Lsn, stop: Stop): boolean =>
   compareLsn(lsn, stop.lsn) < (stop.isIncluded ? 1 : 0);
 
 function destructions(marks: readonly WalMark[]): readonly Destruction[] {
-  // The row of a database that is dropped is changed in place right before it is deleted.
+  // DROP DATABASE updates the catalog row in place immediately before deleting it.
   const changed = new Map<string, Lsn>();
   return marks.flatMap((mark): readonly Destruction[] => {
     if (mark.kind === 'changed in place') changed.set(mark.row, mark.lsn);
@@ -67,7 +70,10 @@ function destructions(marks: readonly WalMark[]): readonly Destruction[] {
   });
 }
 
-/** One that has ended is as it was; so is one that a crash has cut short. */
+/**
+ * An operation that completed or was interrupted by a crash does not count, because the original
+ * server had the same state.
+ */
 const isUnderWay = ({ xid, sinceLsn }: Destruction, replayed: readonly WalMark[]): boolean =>
   !replayed.some(
     (mark) =>
@@ -76,7 +82,7 @@ const isUnderWay = ({ xid, sinceLsn }: Destruction, replayed: readonly WalMark[]
         (mark.kind === 'running' && !mark.xids.includes(xid))),
   );
 
-/** Whether everything that is under way at the end has begun within these marks. */
+/** Whether all transactions still running at the end started within these marks. */
 function isSeen(replayed: readonly WalMark[]): boolean {
   const at = replayed.findLastIndex(({ kind }) => kind === 'running');
   const last = replayed[at];
