@@ -1,10 +1,11 @@
 /**
- * What an archive may throw away. A backup goes when no rule wants it and nothing depends on it;
- * WAL goes when no backup that stays begins before it. What cannot be judged stays.
+ * Decides what an archive may delete. A backup is deleted if no retention rule requires it and
+ * nothing depends on it. WAL is deleted if no retained backup starts before it. Anything that
+ * cannot be evaluated is kept.
  *
- * Backups count while they are usable on the way to the newest timeline. One that is not, for a
- * segment is missing or its timeline was abandoned, may be wanted yet: the segment may come from a
- * peer, the restore may be undone. It stays as long as an older one that counts does.
+ * Only backups that are usable for the newest timeline count toward the rules. Others may become
+ * usable again, if a peer supplies a missing segment or a restore that abandoned their timeline is
+ * undone. They are kept as long as an older usable backup is kept.
  */
 import { formatDuration } from '../spec/quantities';
 import { newestLineage } from '../replication/timelines';
@@ -12,23 +13,23 @@ import { chainOf, isUsable, reachOf, type BackupReach, type BaseBackup } from '.
 import { walMayGo, type RetainedArchive, type WalVerdict } from './wal';
 
 export interface RetentionRules {
-  /** So many usable backups, the newest; null when their number does not matter. */
+  /** How many of the newest usable backups to keep, or null for no count rule. */
   readonly keep: number | null;
-  /** Every point since then stays reachable; null when age does not matter. */
+  /** Every point within this period must remain recoverable. Null for no age rule. */
   readonly maxAgeMs: number | null;
-  /** Whether old WAL goes while there is no backup at all, with which alone it could be used. */
+  /** Whether old WAL expires when there is no backup to replay it on. */
   readonly walWithoutBackup: 'keep' | 'expire';
 }
 
 export interface RetainedBackups extends RetainedArchive {
-  /** Ids of those that are being restored from. */
+  /** The IDs of backups that are being restored. */
   readonly inUse: readonly string[];
 }
 
 export interface Retention {
-  /** In the order of their ends. */
+  /** Ordered by stop LSN. */
   readonly backups: readonly BackupVerdict[];
-  /** For every timeline of which there is WAL. */
+  /** One entry for each timeline that has WAL. */
   readonly wal: readonly WalVerdict[];
 }
 
@@ -39,8 +40,8 @@ export interface BackupVerdict {
 }
 
 /**
- * What stays and what may go, each with its reason. What is thrown away goes in that order: a backup
- * first, then the WAL that it needed, so that whatever is seen in between is true.
+ * Decides what to keep and delete, with reasons. Callers must delete a backup before its WAL, so
+ * that the archive is consistent at every step.
  */
 export function retain(archive: RetainedBackups, rules: RetentionRules, nowMs: number): Retention {
   const reach = reachOf(archive, newestLineage(archive.histories));
@@ -104,7 +105,7 @@ function judgeUnusable(
     : deleted(backup, `it is older than every usable one that stays, and not usable: ${because}`);
 }
 
-/** What stays needs everything that it is an increment of. */
+/** Keeps all ancestors of retained incremental backups. */
 function withChains(
   verdicts: readonly BackupVerdict[],
   backups: readonly BaseBackup[],

@@ -1,7 +1,7 @@
 /**
- * What a server throws away of its archive volume: backups that no rule wants, then the
- * WAL that no backup needs that is there still. What is damaged, or was never verified, counts for no rule:
- * no other backup goes because of it.
+ * Decides what a server deletes from its archive volume: first the backups that no retention rule
+ * requires, then the WAL that no remaining backup needs. Damaged and unverified backups do not
+ * count toward the rules, so they never displace a good backup.
  */
 import { baseBackupsOf, isUsable, reachOf, type ArchiveContents } from '../archive/backups';
 import { retain, type BackupVerdict } from './backups';
@@ -22,7 +22,10 @@ export interface KeptArchive extends Omit<ArchiveContents, 'backups'> {
 export const hasRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
   keep !== null || maxAgeMs !== null;
 
-/** For every backup whether it stays, and why; `inUse`: ids of those that are read just now. */
+/**
+ * Decides whether to keep each backup, and why. `inUse` lists the IDs of backups that are being
+ * read.
+ */
 export function backupVerdicts(
   archive: KeptArchive,
   inUse: readonly string[],
@@ -46,8 +49,9 @@ export function backupVerdicts(
 }
 
 /**
- * Below which segment WAL may go: every backup that is there counts, also one that is to go. While
- * there is none, all WAL stays; and so does what the server itself has not replayed yet.
+ * The segment on each timeline below which WAL may be deleted. Backups count even if they are about
+ * to be deleted. All WAL is kept if there is no backup, as is WAL that this server has not yet
+ * replayed.
  */
 export function walFloors(archive: KeptArchive, replayedLsn: Lsn | null): readonly WalVerdict[] {
   const contents = retained(archive);
@@ -73,8 +77,9 @@ const NO_RULE = 'no rule says when backups go';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);
 
 /**
- * Nothing is replayed upon a dump: its own age counts. One of a time to come was taken by a clock that was
- * wrong: as the newest it would take the place of every dump until then.
+ * A dump is evaluated by its own age, since no WAL is replayed on it. A future timestamp indicates
+ * a clock error. Such a dump is kept but not counted, because it would displace newer dumps until
+ * that time.
  */
 function dumpVerdicts(
   backups: readonly BackupSummary[],
@@ -114,9 +119,9 @@ function whyKept(
 }
 
 /**
- * A damaged one may be the last trace of something: it stays until all that is kept is younger. One that was
- * never verified goes when a younger one can take its place: where none can be verified, they must not
- * fill the volume.
+ * A damaged backup may hold the last copy of some data, so it is kept until all retained backups
+ * are newer. An unverified backup is deleted once a newer one can replace it, so that the volume
+ * does not fill up when verification is impossible.
  */
 function judgeUncounted(
   backup: BackupSummary,
@@ -132,7 +137,7 @@ function judgeUncounted(
   const staying = alike.filter((each) =>
     judged.some((verdict) => verdict.id === each.id && verdict.verdict === 'keep'),
   );
-  // An increment may lack what it builds on.
+  // An incremental backup with a different parent may have a broken chain.
   const isAsGood = (each: BackupSummary): boolean =>
     !isDamaged(each) && (each.parent === null || each.parent === backup.parent);
   const mayGo = isDamaged(backup)

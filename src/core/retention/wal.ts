@@ -1,7 +1,7 @@
 /**
- * Which WAL of an archive may go: what lies before the beginning of every backup that stays, on
- * every way that it can be replayed along. Nothing goes from the midst of a timeline's WAL, and no
- * history file at all: a few hundred bytes, without which nobody knows the way.
+ * Decides which archived WAL may be deleted: WAL before the start of all retained backups, on every
+ * lineage along which they can be replayed. Only a prefix of each timeline is deleted. History
+ * files are always kept, because they are tiny and recovery depends on them.
  */
 import { formatDuration } from '../spec/quantities';
 import { lineageOf, newestLineage, type Histories } from '../replication/timelines';
@@ -13,8 +13,8 @@ import { segmentsOnWay } from '../archive/way';
 export interface RetainedArchive extends ArchiveContents {
   readonly histories: Histories;
   /**
-   * Of each timeline the lowest segment that was archived within the maximum age. It matters only
-   * without any backup.
+   * The lowest segment of each timeline archived within the maximum age. Used only if there are no
+   * backups.
    */
   readonly young: readonly Segment[];
 }
@@ -22,13 +22,13 @@ export interface RetainedArchive extends ArchiveContents {
 export interface StayingBackups {
   readonly kept: readonly BaseBackup[];
   readonly isAnyUsable: boolean;
-  /** Without any backup, older WAL goes; null when it stays. */
+  /** The age at which WAL expires if there are no backups, or null to keep it. */
   readonly maxAgeMs: number | null;
 }
 
 export interface WalVerdict {
   readonly timeline: number;
-  /** The segments below this number may go. */
+  /** Segments below this number may be deleted. */
   readonly below: number;
   readonly because: string;
 }
@@ -38,7 +38,7 @@ interface Need {
   readonly range: SegmentRange;
 }
 
-/** For every timeline of which there is WAL, below which segment it may go. */
+/** Computes the deletion limit for each timeline that has WAL. */
 export function walMayGo(archive: RetainedArchive, staying: StayingBackups): readonly WalVerdict[] {
   const timelines = [...new Set(archive.inventory.map(({ timeline }) => timeline))];
   if (archive.backups.length === 0) {
@@ -57,7 +57,7 @@ export function walMayGo(archive: RetainedArchive, staying: StayingBackups): rea
   });
 }
 
-/** Along every way on which the backup lies, those to abandoned timelines too. */
+/** The WAL that a backup needs on every lineage that contains it, including abandoned ones. */
 function neededBy(backup: BaseBackup, archive: RetainedArchive): readonly Need[] {
   const { segmentBytes, histories, inventory } = archive;
   const first = segmentAt(backup.startLsn, segmentBytes);
@@ -65,7 +65,7 @@ function neededBy(backup: BaseBackup, archive: RetainedArchive): readonly Need[]
     .flatMap((timeline) => lineageOf(timeline, histories) ?? [])
     .filter((lineage) => whyElsewhere(backup, lineage) === null);
   const ranges = ways.flatMap((way) => fromNumber(segmentsOnWay(way, segmentBytes), first));
-  // Where nobody knows the way it may lead anywhere.
+  // If no lineage is known, assume that the backup could need any timeline.
   const anywhere = inventory.map(({ timeline }) => ({
     timeline,
     from: first,
@@ -82,7 +82,10 @@ const timelinesOf = (backup: BaseBackup, histories: Histories): readonly number[
   ]),
 ];
 
-/** A timeline to which no backup that stays leads was abandoned, or is not known well enough. */
+/**
+ * Handles a timeline that no retained backup can reach. Its WAL is deleted only if its history is
+ * known.
+ */
 function unneeded(timeline: number, { histories, inventory }: RetainedArchive): WalVerdict {
   const isNew = timeline > newestLineage(histories).timeline;
   if (isNew || lineageOf(timeline, histories) === null) {
