@@ -1,10 +1,11 @@
 /**
- * One set of data for all servers (PostgreSQL's manual: "Shared Disk Failover"). Each server has a folder of its
- * own on the storage, and the data is in one of them. Whoever takes over copies it into its own folder first:
- * a server that was only frozen goes on writing through files that it has open, and nobody reads those any more.
+ * Shared storage: all servers use one set of data (PostgreSQL manual: "Shared Disk Failover"). Each
+ * server has its own directory, and one of them holds the current data. A new primary first copies
+ * the data into its own directory. If the former primary was only frozen, it then writes to files
+ * that are no longer read.
  *
- * The record says whose folder has the data: that server is the only one in `volumes`. It changes only
- * when the new copy is complete, and nobody accepts writes before.
+ * The server that holds the data is the only entry in the state record's `volumes`. The entry
+ * changes only when the new copy is complete, and no writes are accepted before then.
  */
 import { type Task } from '../protocol';
 import { type ServerView, type View } from '../situation';
@@ -12,22 +13,27 @@ import { type ClusterState } from '../state';
 
 export const isShared = ({ spec }: Pick<View, 'spec'>): boolean => spec.sharedStorage !== undefined;
 
-/** In whose folder the data is; null before there is any. */
+/** The server whose directory holds the data, or null before initialization. */
 export const holderOf = ({ volumes }: ClusterState): string | null =>
   Object.keys(volumes)[0] ?? null;
 
-/** One per filling of a volume: a server is filled at most once in a term. */
+/**
+ * A unique ID for each initialization of a volume, which happens at most once per server and term.
+ */
 export const fillingId = ({ uid, term }: ClusterState, server: string): string =>
   `${uid.slice(0, 8)}-${server}-${String(term)}`;
 
-/** The primary has copied the data into its own folder, and the record does not say so yet. */
+/**
+ * Whether the primary has copied the data into its own directory, but the state record is not yet
+ * updated.
+ */
 export function hasTaken({ state, primary, spec }: View): boolean {
   if (primary === null || !isShared({ spec }) || holderOf(state) === primary.name) return false;
   const { volume } = primary;
   return volume?.kind === 'tagged' && volume.tag.volumeId === fillingId(state, primary.name);
 }
 
-/** Why a server could not go on with the data now, in a clause; null: it could. */
+/** Returns why a server cannot take over the data now, as a clause, or null if it can. */
 export function whyNotReady({ name, report, volume }: ServerView, view: View): string | null {
   const { state } = view;
   if (report === null) return `${name} does not answer`;
@@ -42,14 +48,14 @@ export function whyNotReady({ name, report, volume }: ServerView, view: View): s
   return `${name} does not see the data of ${holder}: the shared storage is not mounted there, or it is another one`;
 }
 
-/** It has nothing to run, and is there. */
+/** Whether the server is reporting but has no PostgreSQL to run. */
 export const isIdle = ({ name, report }: ServerView, view: View): boolean =>
   isShared(view) && name !== view.state.primary && report !== null;
 
-/** Such a copy is made in no time; any other while nobody can write. */
+/** Copying up to this size adds negligible write downtime. */
 const COPY_BYTES_MAX = 256 * 1024 ** 2;
 
-/** Why a planned change would keep clients waiting for a copy; null: it would not. */
+/** Returns why copying the data would make a switchover too slow, or null if it would not. */
 export function whyTooLong({ name, report }: ServerView): string | null {
   const { canClone = true, bytes = 0 } = report?.shared ?? {};
   if (canClone || bytes <= COPY_BYTES_MAX) return null;
@@ -57,14 +63,17 @@ export function whyTooLong({ name, report }: ServerView): string | null {
   return `the file system of the shared storage cannot clone files, and ${name} would copy ${size} while nobody can write`;
 }
 
-/** What the primary does first; null: the data is in its own folder. */
+/** The primary's task of copying the data, or null if its own directory already holds it. */
 export function takingOver(state: ClusterState, server: string): Task | null {
   const from = holderOf(state);
   if (from === null || from === server) return null;
   return { kind: 'take-over', from, volumeId: fillingId(state, server) };
 }
 
-/** Of everybody but the primary. An outdated copy goes only when the primary runs on its own. */
+/**
+ * The task for all servers except the primary. An outdated copy is removed only after the primary
+ * is running on its own copy.
+ */
 export function idleTask({ state, primary }: View, server: string): Task {
   const holder = holderOf(state) ?? '';
   const isOutdated = holder !== server && state.change === null && primary?.asPrimary != null;
