@@ -1,26 +1,30 @@
 /**
- * What files from a repository or a folder may ask for. Who writes them need not be trusted with Docker, as
- * whoever runs `pgswarm apply` is; so these limits are the installation's, and no file can lift them.
+ * Restrictions on cluster files from a Git repository or watched directory. Unlike users of
+ * `pgswarm apply`, their authors are not necessarily trusted with Docker access. The restrictions
+ * therefore belong to the installation, and no file can override them.
  */
 import { type SpecDraft } from './draft';
 import { errorAt, quoted, type Finding } from './findings';
 import { archiveVolumeName } from '../names';
 
-/** Lists of patterns, in which `*` stands for anything; null: whatever there is. */
+/** Allowlists of patterns, with `*` as a wildcard. Null allows everything. */
 export interface Allowed {
   readonly images: readonly string[] | null;
-  /** Volumes whose archives a new cluster may be made from. */
+  /** Volumes that may be used as a bootstrap source or off-site destination. */
   readonly sources: readonly string[] | null;
-  /** Docker secrets for certificates and passwords: whoever chooses the image, too, can read them. */
+  /**
+   * Docker secrets for certificates and passwords. An author who also controls the image can read
+   * them.
+   */
   readonly secrets: readonly string[];
-  /** Ports of the operators' own, on the managers. */
+  /** Ports reserved for the operators on manager nodes. */
   readonly ports: readonly number[];
 }
 
-/** Of any cluster. */
+/** Matches the archive volumes of any cluster. */
 const ARCHIVES = archiveVolumeName('*', '*');
 
-/** `PGSWARM_ALLOW_…`: names or patterns, separated by commas. */
+/** Parses the `PGSWARM_ALLOW_…` variables, which are comma-separated names or patterns. */
 export function parseAllowed(
   {
     images,
@@ -87,7 +91,10 @@ export function checkAllowed(
   ];
 }
 
-/** Those of pgswarm are never a file's: with the root key one has every cluster. */
+/**
+ * Files may never reference pgswarm's own secrets, because the root key gives access to every
+ * cluster.
+ */
 const OWN_SECRET = /^pgswarm\b/;
 
 function refusedSecret(
@@ -103,7 +110,7 @@ function refusedSecret(
 
 interface Limit {
   readonly patterns: readonly string[] | null;
-  /** Of `pgswarm install`. */
+  /** The `pgswarm install` option that sets this limit. */
   readonly option: string;
 }
 
@@ -116,7 +123,7 @@ function refused(at: string, name: string | undefined, { patterns, option }: Lim
   return [errorAt(at, message, hint)];
 }
 
-/** In time that grows with the name, whatever the pattern: each part is looked for once. */
+/** Wildcard matching without backtracking, so that no pattern can cause excessive run time. */
 function isLike(name: string, pattern: string): boolean {
   const [first = '', ...rest] = pattern.split('*');
   const last = rest.pop();

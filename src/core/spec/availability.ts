@@ -1,6 +1,6 @@
 /**
- * Whether the spec can deliver the availability and the durability that it asks for: how many
- * standbys there are, who of them may take over, and what a commit waits for.
+ * Checks that a spec can deliver the availability and durability it requests, given its number of
+ * standbys, failover candidates and synchronous replication settings.
  */
 import { parameterText } from './defaults';
 import { checkDelayed, isDelayedDraft, delayedNames } from './delayed-checks';
@@ -11,7 +11,7 @@ import { nearest } from './nearest';
 import { checkUpstreams } from './tree-checks';
 import { uncoveredBy } from './uncovered-commits';
 
-/** Findings of `replication` and `failover`, with the servers that there are. */
+/** Validates `replication` and `failover` against the declared servers. */
 export function checkAvailability(spec: SpecDraft): Finding[] {
   return [
     ...checkDelayed(spec),
@@ -26,13 +26,13 @@ export function checkAvailability(spec: SpecDraft): Finding[] {
 
 const modeOf = ({ failover }: SpecDraft): string => failover?.mode ?? DEFAULTS.failover.mode;
 
-/** null while a name is missing: it may be the one that was meant. */
+/** Returns null if any name is missing, because a reference might point to that server. */
 function namesOf({ servers }: SpecDraft): readonly string[] | null {
   const names = (servers ?? []).flatMap((server) => server?.name ?? []);
   return names.length > 0 && names.length === servers?.length ? names : null;
 }
 
-// ── what a commit waits for ──────────────────────────────────────────────────────────────────
+// ── synchronous replication ──────────────────────────────────────────────────────────────────
 
 function checkNumber({ servers, replication }: SpecDraft): Finding[] {
   const at = 'spec.replication.synchronous.number';
@@ -62,7 +62,9 @@ function tooMany(at: string, number: number, standbys: number): Finding {
   return errorAt(at, message, hint);
 }
 
-/** Roles and databases are an exception on purpose; `plan` names what a failover may lose of them. */
+/**
+ * Per-role and per-database overrides are deliberately exempt. `plan` lists the commits at risk.
+ */
 function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
   if (replication?.synchronous === undefined) return [];
   return Object.entries(postgres?.parameters ?? {}).flatMap(([name, value]) => {
@@ -76,7 +78,7 @@ function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
   });
 }
 
-// ── who may take over ────────────────────────────────────────────────────────────────────────
+// ── failover candidates ──────────────────────────────────────────────────────────────────────
 
 function checkPriorities(spec: SpecDraft): Finding[] {
   const names = namesOf(spec);

@@ -1,4 +1,4 @@
-/** Which sizes and durations a spec may have. */
+/** The valid ranges of sizes and durations in a spec. */
 import type { SpecDraft } from './draft';
 import { errorAt, type Finding } from './findings';
 import { checkLease } from '../failover/lease';
@@ -11,11 +11,11 @@ interface Range {
   readonly maxMs: number;
   readonly tooShort: string;
   readonly tooLong: string;
-  /** As the user writes it. */
+  /** The default, as shown to the user. */
   readonly usual: string;
 }
 
-/** Shorter than this nothing can be stopped and started; longer, and nobody would wait. */
+/** The minimum leaves time to stop and start PostgreSQL. The maximum bounds write downtime. */
 const TIMEOUT: Range = {
   minMs: 1000,
   maxMs: 10 * 60_000,
@@ -32,7 +32,7 @@ const DELAY: Range = {
   usual: '0s',
 };
 
-/** Shorter than this the role could move back before the old primary has settled. */
+/** The minimum prevents failback before the former primary is stable. */
 const FAILBACK_AFTER: Range = {
   minMs: 10_000,
   maxMs: 7 * 24 * HOUR_MS,
@@ -41,7 +41,9 @@ const FAILBACK_AFTER: Range = {
   usual: '5m',
 };
 
-/** PostgreSQL's own `archive_timeout` goes up to 2^30 - 1 s; a day says nothing any more. */
+/**
+ * PostgreSQL accepts an `archive_timeout` of up to 2^30 - 1 s, but more than a day is not useful.
+ */
 const ARCHIVE_TIMEOUT: Range = {
   minMs: 1000,
   maxMs: 24 * HOUR_MS,
@@ -50,7 +52,7 @@ const ARCHIVE_TIMEOUT: Range = {
   usual: '5m',
 };
 
-/** Shorter than this nobody could notice a mistake and go back behind it. */
+/** The minimum leaves time to notice a mistake and restore to a point before it. */
 const RETENTION_AGE: Range = {
   minMs: HOUR_MS,
   maxMs: 100 * 365 * 24 * HOUR_MS,
@@ -59,7 +61,7 @@ const RETENTION_AGE: Range = {
   usual: 'to keep everything',
 };
 
-/** PostgreSQL counts it in milliseconds up to 2^31 - 1 (manual: "recovery_min_apply_delay"). */
+/** PostgreSQL's maximum is 2^31 - 1 ms (manual: "recovery_min_apply_delay"). */
 const APPLY_DELAY: Range = {
   minMs: 1000,
   maxMs: 24 * 24 * HOUR_MS,
@@ -68,7 +70,7 @@ const APPLY_DELAY: Range = {
   usual: '0s',
 };
 
-/** A new image takes a server some seconds, and a standby that has to catch up minutes. */
+/** An image update takes seconds per server, or minutes if a standby has to catch up. */
 const WINDOW: Range = {
   minMs: 10 * 60_000,
   maxMs: 7 * 24 * HOUR_MS,
@@ -77,7 +79,7 @@ const WINDOW: Range = {
   usual: '2h',
 };
 
-/** Every quantity can be read and lies within its bounds. */
+/** Checks the syntax and range of each quantity. */
 export function checkBounds({
   switchover,
   failover,

@@ -1,7 +1,7 @@
 /**
- * What a schema cannot say: how the fields of a document fit together, with each other and with
- * the other clusters. Every check takes what is there and leaves alone what is missing: a
- * document with other faults still gets all its findings at once.
+ * Validation that the schema cannot express: consistency between fields and with other clusters.
+ * Each check skips missing fields, so that all findings for an invalid document are reported
+ * together.
  */
 import { checkAllowed } from './allowed';
 import { checkAvailability } from './availability';
@@ -27,7 +27,7 @@ import { type NodeSelector } from './spec';
 import { type OtherCluster } from './others';
 import { contains, formatSubnet, overlaps, parseSubnet, sizeOf, type Subnet } from './subnet';
 
-/** All findings of a document whose fields have the right types. */
+/** Validates a document whose fields already have the correct types. */
 export function checkSpec(
   document: Draft<PostgresCluster>,
   others: readonly OtherCluster[] = [],
@@ -92,7 +92,7 @@ function checkLabels(at: string, node: Draft<NodeChoice> | undefined): Finding[]
   return [errorAt(`${at}.node.labels`, 'no label is given, and that fits every node', hint)];
 }
 
-/** TCP ports on which every node of a Swarm listens already. */
+/** TCP ports used by Swarm itself. */
 const SWARM_PORTS: readonly number[] = [2377, 7946];
 
 function checkPort(at: string, port: number | undefined): Finding[] {
@@ -101,7 +101,7 @@ function checkPort(at: string, port: number | undefined): Finding[] {
   return [errorAt(at, `Swarm itself listens on port ${port} of every node`, hint)];
 }
 
-/** Swarm refuses the name of a service that is longer (a DNS label). */
+/** Swarm limits service names to the length of a DNS label. */
 const SERVICE_NAME_LENGTH_MAX = 63;
 
 function checkNameLength(at: string, name: string, cluster: string | undefined): Finding[] {
@@ -112,7 +112,10 @@ function checkNameLength(at: string, name: string, cluster: string | undefined):
   return [errorAt(`${at}.name`, message, `shorten one of them by ${excess} characters`)];
 }
 
-/** `pgswarm-a-b-c` is server `b-c` of cluster `a` and server `c` of cluster `a-b`. */
+/**
+ * Service names can collide: `pgswarm-a-b-c` is both server `b-c` of cluster `a` and server `c` of
+ * cluster `a-b`.
+ */
 function checkServiceNames(
   spec: SpecDraft,
   cluster: string | undefined,
@@ -135,7 +138,7 @@ function checkServiceNames(
   });
 }
 
-/** Two servers cannot publish one port of one node. */
+/** Detects servers and endpoints that would publish the same port on the same node. */
 function checkPlaces(
   spec: SpecDraft,
   others: readonly OtherCluster[],
@@ -186,15 +189,15 @@ function endpointPorts({ endpoint }: SpecDraft): Readonly<Record<string, number>
 }
 
 interface Place {
-  /** Equal for two servers on one port of one node. */
+  /** Identifies the combination of node and port. */
   readonly key: string;
-  /** For people. */
+  /** The node's description in messages. */
   readonly node: string;
 }
 
 /**
- * A node has a hostname, an id and labels, and each server may name it by another one: Docker knows
- * which is meant. Without Docker only the same words are the same node.
+ * Resolves the selector against Docker's node list, because servers may select the same node by
+ * host name, ID or labels. Without that list, only identical selectors count as the same node.
  */
 function placeOf(
   choice: Draft<NodeChoice> | undefined,
@@ -210,7 +213,7 @@ function placeOf(
   return { key: JSON.stringify([nodeId, port]), node: `node ${hostname}` };
 }
 
-/** null while anything is missing. */
+/** Returns null if the selector is incomplete. */
 function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelector | null {
   if (hostname !== undefined) return { hostname };
   if (id !== undefined) return { id };
@@ -224,7 +227,7 @@ function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelec
 function checkPrimary(spec: SpecDraft): Finding[] {
   const { primary, servers = [] } = spec;
   const names = new Set(servers.map((server) => server?.name));
-  // A name that is wrong itself may be the one that was meant.
+  // If a server's name is invalid, that server may be the intended primary, so report nothing.
   if (primary === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(primary)) return [];
   const known = [...names].sort().join(', ');
@@ -234,9 +237,9 @@ function checkPrimary(spec: SpecDraft): Finding[] {
 
 // ── network ──────────────────────────────────────────────────────────────────────────────────
 
-/** Network and broadcast address, and the gateway. */
+/** The network, broadcast and gateway addresses. */
 const ADDRESSES_OF_A_NETWORK = 3;
-/** The container, the one that replaces it, and the load balancer that Swarm adds on its node. */
+/** The container, its replacement, and the load balancer that Swarm adds on the node. */
 const ADDRESSES_OF_A_SERVER = 3;
 
 const range = (text: string): Subnet => {
@@ -267,7 +270,8 @@ function checkSubnet(
   return [
     ...checkRange(at, subnet, another),
     ...checkSize(at, subnet, spec.servers?.length ?? 1),
-    // What a cluster has it keeps: its servers run there.
+    // A subnet that the cluster already uses is not rechecked against Docker's networks, since its
+    // servers run there.
     ...takenSubnets(cluster, others, isInForce ? NOTHING_AROUND : around)
       .filter((each) => overlaps(subnet, each.subnet))
       .map((each) =>
@@ -306,7 +310,7 @@ function checkSize(at: string, subnet: Subnet, servers: number): Finding[] {
 
 const TAKEN_DATABASES = ['postgres', 'template0', 'template1', 'replication', 'all'];
 const TAKEN_OWNERS = ['postgres', 'public', 'none', 'all', 'user', 'current_user', 'session_user'];
-/** Words with a meaning of their own in `pg_hba.conf`. */
+/** Keywords in `pg_hba.conf`. */
 const HBA_WORDS = ['sameuser', 'samerole', 'samegroup'];
 
 function checkPostgres(spec: SpecDraft): Finding[] {

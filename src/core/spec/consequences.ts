@@ -1,16 +1,16 @@
-/** What a change of the spec brings with it that the steps alone do not say. */
+/** Describes consequences of a spec change that are not evident from the planned steps. */
 import { specDifferences } from './compare';
 import { formatDuration } from './quantities';
 import { volumesOf } from './volumes';
 import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
 
 export interface Consequence {
-  /** Applying the old file again does not bring back what is gone. */
+  /** The change is irreversible: reapplying the old file does not undo it. */
   readonly isFinal: boolean;
   readonly text: string;
 }
 
-/** What cannot be undone first. */
+/** Lists irreversible consequences first. */
 export function consequencesOf(before: Spec, after: Spec): readonly Consequence[] {
   const all = [
     ...retentionTightened(before.backup.retention, after.backup.retention),

@@ -1,6 +1,6 @@
 /**
- * From the document to the spec: defaults filled in, durations in milliseconds, sizes in bytes,
- * everything in one order. Only for documents in which the checks found no error.
+ * Converts a validated document to a spec. Applies defaults, converts durations to milliseconds and
+ * sizes to bytes, and normalizes ordering.
  */
 import { namedNode } from '../swarm/nodes';
 import { FIRST_SUBNET } from './free-subnet';
@@ -27,7 +27,7 @@ export type ParameterValue = string | number | boolean;
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
-/** `subnet`: where the file names none. */
+/** `subnet` is used if the document does not specify one. */
 export function withDefaults(document: PostgresCluster, subnet = FIRST_SUBNET): Spec {
   const { metadata, spec } = document;
   const postgres = { ...DEFAULTS.postgres, ...spec.postgres };
@@ -116,12 +116,13 @@ function updateOf({ primary, window }: PostgresCluster['spec']['update'] = {}): 
   return { ...chosen, window: { schedule, timeZone, forMs: valueOf(parseDuration(duration)) } };
 }
 
-/** What a word in the file stands for (PostgreSQL's manual: "Predefined Roles"). */
+/** The privileges and settings of each `access` preset (PostgreSQL manual: "Predefined Roles"). */
 const ACCESS: Readonly<Record<string, Pick<RoleSpec, 'memberOf' | 'settings' | 'replication'>>> = {
   reader: { memberOf: ['pg_read_all_data'], settings: { default_transaction_read_only: 'on' } },
   dump: { memberOf: ['pg_read_all_data'], settings: {} },
   monitor: { memberOf: ['pg_monitor'], settings: {} },
-  // What CREATE SUBSCRIPTION needs of its publisher (manual: "Logical Replication", "Security").
+  // The privileges that CREATE SUBSCRIPTION needs on the publisher (manual: "Logical Replication",
+  // "Security").
   replication: { memberOf: ['pg_read_all_data'], settings: {}, replication: true },
 };
 const NO_ACCESS: (typeof ACCESS)[string] = { memberOf: [], settings: {} };
@@ -206,7 +207,7 @@ function endpointOf(endpoint: NonNullable<PostgresCluster['spec']['endpoint']>):
   };
 }
 
-/** Nothing of what the file leaves to Docker. */
+/** Omits the container settings that the document leaves to Docker. */
 function containerOf({
   resources,
   ulimits,
@@ -273,7 +274,7 @@ function backupOf({ retention = {}, schedules = [], drill }: BackupDocument = {}
   };
 }
 
-/** As PostgreSQL writes it: a YAML boolean is `on` or `off`. */
+/** Formats a value for PostgreSQL. YAML booleans become `on` or `off`. */
 export function parameterText(value: ParameterValue): string {
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   return String(value);
@@ -301,7 +302,7 @@ function nodeSelector({ hostname, id, labels }: NodeChoice): NodeSelector {
   return { labels: Object.fromEntries(Object.entries(labels).sort(([a], [b]) => compare(a, b))) };
 }
 
-/** Nothing for a server that streams and replays at once. */
+/** Omits `late` for a server that streams without an apply delay. */
 function lateness(server: PostgresCluster['spec']['servers'][number]): Pick<ServerSpec, 'late'> {
   const { replication, hotStandby, applyDelay } = { ...DEFAULTS.servers, ...server };
   const applyDelayMs = valueOf(parseDuration(applyDelay));

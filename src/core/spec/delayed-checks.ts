@@ -1,15 +1,15 @@
-/** Checks of the servers that are delayed on purpose: what they cannot be, and what they need. */
+/** Validates the restrictions and requirements of delayed standbys. */
 import type { ServerDraft, SpecDraft } from './draft';
 import { errorAt, fieldPath, warningAt, type Finding } from './findings';
 import { DEFAULTS } from './generated';
 import { parseDuration } from './quantities';
 
-/** Whether `withDefaults` would make it a late one. */
+/** Whether `withDefaults` would treat the server as a delayed standby. */
 export function isDelayedDraft(server: ServerDraft | undefined): boolean {
   return server !== undefined && lateFields(server).length > 0;
 }
 
-/** Names of the late servers, as far as they have one. */
+/** The names of the delayed standbys, skipping any without a name. */
 export const delayedNames = ({ servers }: SpecDraft): readonly string[] =>
   (servers ?? []).flatMap((server) => (isDelayedDraft(server) ? (server?.name ?? []) : []));
 
@@ -26,7 +26,7 @@ export function checkDelayed(spec: SpecDraft): Finding[] {
   });
 }
 
-/** The fields that make it late, as the user wrote them. */
+/** The fields that make a server a delayed standby, formatted for messages. */
 function lateFields({ replication, applyDelay }: ServerDraft): readonly string[] {
   const delay = applyDelay === undefined ? null : parseDuration(applyDelay);
   return [
@@ -35,14 +35,14 @@ function lateFields({ replication, applyDelay }: ServerDraft): readonly string[]
   ];
 }
 
-/** pgswarm watches a standby that streams by asking it. */
+/** A streaming standby needs hot standby, because pgswarm monitors it with queries. */
 function checkWarm(at: string, { replication, hotStandby }: ServerDraft): Finding[] {
   if (hotStandby !== false || replication === 'archive') return [];
   const message = 'a standby that streams must answer queries: it may have to take over';
   return [errorAt(`${at}.hotStandby`, message, 'remove it, or write `replication: archive`')];
 }
 
-/** What a late server cannot be asked to do. */
+/** A delayed standby cannot be the declared primary or have a positive failover priority. */
 function checkDuty(server: ServerDraft, { primary, failover }: SpecDraft): Finding[] {
   const { name } = server;
   if (name === undefined) return [];

@@ -1,7 +1,10 @@
-/** A document as the checks meet it: its fields have the right types, and any of them may be missing. */
+/**
+ * Types for a document under validation. Fields have the correct types, but any of them may be
+ * missing.
+ */
 import type { PostgresCluster } from './generated';
 
-/** A document in which every field may still be missing. */
+/** Makes all fields and array items optional, recursively. */
 export type Draft<T> = T extends readonly (infer Item)[]
   ? readonly (Draft<Item> | undefined)[]
   : T extends object

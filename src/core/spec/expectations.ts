@@ -1,7 +1,7 @@
 /**
- * What a spec promises: how long writes are away, what may be lost, and what room WAL takes. Sums of
- * the protocol's own constants and of figures measured in the lab; docs/reference/expectations.md has
- * the formulas and compares them with what `npm run bench:failover` has seen.
+ * Estimates a spec's write downtime, data loss and disk space for WAL from protocol constants and
+ * lab measurements. docs/reference/expectations.md gives the formulas and compares them with the
+ * results of `npm run bench:failover`.
  */
 import { PRIORITY_DEFAULT } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
@@ -16,21 +16,21 @@ import { type ServerSpec, type Spec } from './spec';
 import { uncoveredText } from './uncovered-commits';
 
 export interface Expectations {
-  /** Times without writes; empty when nobody takes over by itself. */
+  /** Write downtime per fault. Empty without automatic failover. */
   readonly outages: readonly Outage[];
-  /** Why nobody takes over by itself, for all faults or for some; null when somebody does. */
+  /** Why automatic failover does not cover some or all faults, or null if it covers them all. */
   readonly caveat: string | null;
   readonly loss: LossExpected;
-  /** On every data volume. */
+  /** Disk space per data volume. */
   readonly wal: Room;
-  /** On every archive volume. */
+  /** Disk space per archive volume. */
   readonly archive: Room;
 }
 
 export type Fault = 'container' | 'node' | 'operatorLeader' | 'swarmLeader';
 
 export interface Outage {
-  /** What becomes of the primary. */
+  /** How the primary fails. */
   readonly fault: Fault;
   readonly bestMs: number;
   readonly typicalMs: number;
@@ -38,39 +38,39 @@ export interface Outage {
 }
 
 export interface LossExpected {
-  /** Of acknowledged commits, by a failover; null: no number bounds it. */
+  /** The maximum loss of acknowledged commits in a failover, or null if unbounded. */
   readonly bytesMax: number | null;
   readonly because: string;
 }
 
 export interface Room {
-  /** null: it depends on what is not in the spec. */
+  /** Null if the spec alone does not determine a limit. */
   readonly bytesMax: number | null;
   readonly because: string;
 }
 
 export type Range = Omit<Outage, 'fault'>;
 
-/** Measured: from a container's end until the operator has heard of it from Swarm. */
+/** The measured time from a container's exit until Swarm reports it to the operator. */
 const EXIT_HEARD = { bestMs: 400, typicalMs: 700 };
-/** Measured: roll call and promotion, until the first commit. */
+/** The measured time for the roll call and promotion, up to the first commit. */
 export const TAKE_OVER: Range = { bestMs: 0, typicalMs: 300, worstMs: 500 };
 /**
- * Swarm's Raft elects after 10 to 20 s without a leader (swarmkit: ten ticks of a second, and as much
- * again by chance); votes that are split cost more: so much was seen.
+ * Swarm's Raft starts an election after 10 to 20 s without a leader (swarmkit: ten one-second
+ * ticks, plus up to ten at random). The worst case is the time observed with split votes.
  */
 export const RAFT_ELECTION: Range = { bestMs: 10_000, typicalMs: 15_000, worstMs: 25_000 };
 
-/** Measured: until the data on shared storage is cloned, and PostgreSQL has started on it. */
+/** The measured time to clone the data on shared storage and start PostgreSQL. */
 const START_OF_COPY_MS = 2000;
 
 const MEGABYTE = 1024 * 1024;
 const GIGABYTE = 1024 * MEGABYTE;
 const DAY_MS = 86_400_000;
-/** `initdb`'s. */
+/** The default of `initdb`. */
 const SEGMENT_BYTES = 16 * MEGABYTE;
 
-/** `dataVolumeBytes`: size of the smallest data volume; null while there is none. */
+/** `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. */
 export function expectationsOf(spec: Spec, dataVolumeBytes: number | null = null): Expectations {
   const successors = successorsOf(spec);
   const isAutomatic = spec.failover.mode === 'automatic' && successors.length > 0;
@@ -100,7 +100,10 @@ const successorsOf = ({ servers, primary, failover }: Spec): readonly ServerSpec
 const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): boolean =>
   JSON.stringify(a) === JSON.stringify(b);
 
-/** The operators' leader keeps away from primaries: its loss with one is the exception. */
+/**
+ * Omits `operatorLeader`. The leading operator avoids nodes with primaries, so losing both together
+ * is rare.
+ */
 function outagesOf(spec: Spec, isApart: boolean): readonly Outage[] {
   const faults: readonly Fault[] = isApart ? ['container', 'node', 'swarmLeader'] : ['container'];
   return faults.map((fault) => outageOf(spec, fault));
@@ -113,12 +116,12 @@ const RANGES: Readonly<Record<Fault, (spec: Spec) => Range>> = {
   swarmLeader: swarmLeaderLost,
 };
 
-/** How long writes are away when this becomes of the primary and somebody takes over. */
+/** The write downtime of a failover after this fault. */
 export const outageOf = (spec: Spec, fault: Fault): Outage => ({ fault, ...RANGES[fault](spec) });
 
 /**
- * The primary's lease was renewed up to a heartbeat ago, and has to run out. At worst a server that
- * might be better is waited for until its answer is overdue.
+ * The primary's lease, renewed up to one heartbeat earlier, must expire. In the worst case, the
+ * operator also times out waiting for a potentially better candidate.
  */
 function nodeLost({ failover, sharedStorage }: Spec): Range {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
@@ -130,7 +133,7 @@ function nodeLost({ failover, sharedStorage }: Spec): Range {
   });
 }
 
-/** Where Swarm does not say that it has ended, the lease decides. */
+/** In the worst case, Swarm does not report the exit and failover waits for the lease to expire. */
 function containerEnded(spec: Spec): Range {
   const { failover } = spec;
   const heardMs = (ms: number): number => Math.max(ms, failover.delayMs);
@@ -141,7 +144,10 @@ function containerEnded(spec: Spec): Range {
   };
 }
 
-/** Another operator leads when the leader's own lease is over, and waits for the primary to come. */
+/**
+ * Another operator takes over when the leadership lease expires, then waits for the primary to
+ * report.
+ */
 function operatorLeaderLost({ failover }: Spec): Range {
   const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
   const laterMs = leaseMs + driftMs + RECEPTION_MS + failover.delayMs;
@@ -152,7 +158,10 @@ function operatorLeaderLost({ failover }: Spec): Range {
   });
 }
 
-/** Nothing can be written before Raft has elected; by then every lease is over. */
+/**
+ * The store is unwritable until Raft elects a leader. All leases are assumed to have expired by
+ * then.
+ */
 function swarmLeaderLost({ failover }: Spec): Range {
   const laterMs = RECEPTION_MS + failover.delayMs;
   return plus(plus(RAFT_ELECTION, TAKE_OVER), {
@@ -210,9 +219,9 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): LossExpec
   return { bytesMax: null, because };
 }
 
-// ── room ─────────────────────────────────────────────────────────────────────────────────────
+// ── disk space ───────────────────────────────────────────────────────────────────────────────
 
-/** What slots keep for servers that are away; PostgreSQL keeps `max_wal_size` for itself. */
+/** The larger of `max_wal_size` and the WAL that slots may retain for absent standbys. */
 function walRoom({ postgres: { parameters } }: Spec, volumeBytes: number | null): Room {
   const own = parameters['max_wal_size'] ?? '1GB';
   const slots = parameters['max_slot_wal_keep_size'];
@@ -237,7 +246,9 @@ function walRoom({ postgres: { parameters } }: Spec, volumeBytes: number | null)
   };
 }
 
-/** A number without a unit is in megabytes for both of these parameters. null: not a size. */
+/**
+ * Both parameters default to megabytes if no unit is given. Returns null if the text is not a size.
+ */
 function bytesOf(text: string): number | null {
   const trimmed = text.trim();
   const parsed = parseSize(/^\d+$/.test(trimmed) ? `${trimmed}MB` : trimmed);
@@ -247,7 +258,7 @@ function bytesOf(text: string): number | null {
 const roughly = (bytes: number): string =>
   bytes < GIGABYTE ? formatSize(bytes) : `${Math.round((10 * bytes) / GIGABYTE) / 10}GB`;
 
-/** How well WAL compresses nobody knows: sizes are those before. */
+/** Sizes are uncompressed, because the compression ratio is unpredictable. */
 function archiveRoom({ archive, backup, servers }: Spec): Room {
   const { keep, maxAgeMs } = backup.retention;
   const wanted = [
@@ -267,6 +278,6 @@ function archiveRoom({ archive, backup, servers }: Spec): Room {
   return { bytesMax: null, because };
 }
 
-/** A segment each time the timeout is over. */
+/** Assumes one segment per timeout interval. */
 const idlePerDay = (timeoutMs: number): string =>
   roughly(Math.ceil(DAY_MS / timeoutMs) * SEGMENT_BYTES);

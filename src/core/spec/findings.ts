@@ -1,12 +1,11 @@
-/** What is wrong or questionable in what the user wrote: always where, what, and what to do. */
+/** Validation errors and warnings, each with a location, a message and a hint. */
 export interface Finding {
-  /** Where in the document, `spec.servers[1].port`; or the file, with line and column. */
+  /** A field path such as `spec.servers[1].port`, or a file name with line and column. */
   readonly path: string;
-  /** With an error nothing of the document is used; a warning only wants to be read. */
+  /** An error rejects the whole document. A warning is advisory. */
   readonly severity: 'error' | 'warning';
-  /** A sentence: what is wrong. */
   readonly message: string;
-  /** What to do. */
+  /** How to fix the problem. */
   readonly hint: string;
 }
 
@@ -27,7 +26,7 @@ export const warningAt = (path: string, message: string, hint: string): Finding 
 export const hasErrors = (findings: readonly Finding[]): boolean =>
   findings.some((finding) => finding.severity === 'error');
 
-/** Errors first, then in the order of their paths; the same finding is never said twice. */
+/** Sorts by severity (errors first) and path, and removes duplicates. */
 export function sortFindings(findings: readonly Finding[]): Finding[] {
   const rank = { error: 0, warning: 1 };
   const seen = new Set<string>();
@@ -44,20 +43,20 @@ export function sortFindings(findings: readonly Finding[]): Finding[] {
     });
 }
 
-/** Plain text for people: one finding in two lines. */
+/** Formats findings as plain text, two lines each. */
 export function formatFindings(findings: readonly Finding[]): string {
   return findings
     .map(({ severity, path, message, hint }) => `${severity}: ${path}: ${message}\n  → ${hint}`)
     .join('\n');
 }
 
-/** Path of a field below another: `spec.network`, or `parameters["not a name"]`. */
+/** Appends a field to a path, as in `spec.network` or `parameters["not a name"]`. */
 export function fieldPath(parent: string, name: string): string {
   if (!/^[A-Za-z_][A-Za-z0-9_-]*$/.test(name)) return `${parent}[${JSON.stringify(name)}]`;
   return parent === '' ? name : `${parent}.${name}`;
 }
 
-/** A user's text in a sentence: quoted, on one line, never longer than a line. */
+/** Quotes, escapes and truncates user input for use in a message. */
 export function quoted(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

@@ -1,6 +1,6 @@
 /**
- * Subnets that somebody has already, and one that nobody has: to propose where the spec's is taken,
- * and for a new cluster whose file names none.
+ * Lists the subnets in use and finds a free one, either to suggest after a conflict or as the
+ * default for a new cluster.
  */
 import { type Allowed } from './allowed';
 import { type OtherCluster } from './others';
@@ -8,22 +8,28 @@ import { networkName } from '../names';
 import type { SwarmSeen } from '../observation';
 import { contains, formatSubnet, overlaps, parseSubnet, type Subnet } from './subnet';
 
-/** What Docker knows: all nodes and networks of the Swarm, and the local networks of the manager. */
+/**
+ * The validation context from Docker: the Swarm's nodes and networks, and the manager's local
+ * networks.
+ */
 export interface Around extends Pick<SwarmSeen, 'nodes' | 'networks'> {
-  /** Absent: whoever brings the file may do everything. */
+  /** Absent if the file's source is unrestricted. */
   readonly allowed?: Allowed;
 }
 
-/** Without a Docker to ask. */
+/** The context for validation without a Docker connection. */
 export const NOTHING_AROUND: Around = { nodes: [], networks: [] };
 
 export interface Taken {
   readonly subnet: Subnet;
-  /** `the subnet of cluster ledger`. */
+  /** A description such as `the subnet of cluster ledger`. */
   readonly what: string;
 }
 
-/** In the order in which they are worth a word; a cluster's own network is not among them. */
+/**
+ * Lists other clusters' subnets first, then other Docker networks. Excludes the cluster's own
+ * network.
+ */
 export function takenSubnets(
   cluster: string | undefined,
   others: readonly OtherCluster[],
@@ -48,7 +54,7 @@ export function takenSubnets(
 const taken = (text: string, what: string): readonly Taken[] =>
   subnetsIn(text).map((subnet) => ({ subnet, what }));
 
-/** Docker also shows a subnet by an address within it. Nothing for one in IPv6. */
+/** Parses a subnet from Docker, which may have host bits set. Returns an empty list for IPv6. */
 export function subnetsIn(text: string): readonly Subnet[] {
   const [address = '', length = ''] = text.split('/');
   const host = parseSubnet(`${address}/32`);
@@ -58,17 +64,20 @@ export function subnetsIn(text: string): readonly Subnet[] {
   return [{ first: first - (first % 2 ** (32 - prefix)), prefix }];
 }
 
-/** Where the search begins: Swarm itself gives its networks 10.0.0.0/24 and what follows. */
+/**
+ * The search starts at 10.0.200.0, because Swarm allocates its own networks upward from
+ * 10.0.0.0/24.
+ */
 const FIRST = 0x0a00_c800;
 const LAST = 0x0aff_ff00;
 const PREFIX = 24;
 const SIZE = 2 ** (32 - PREFIX);
-/** What a file that names no subnet means where nothing else is known. */
+/** The default subnet when nothing is known about existing networks. */
 export const FIRST_SUBNET = formatSubnet({ first: FIRST, prefix: PREFIX });
-/** How much of the machines' own network is kept clear: its size is not known. */
+/** The prefix length assumed for the hosts' network, whose real size is unknown. */
 const OF_MACHINES = 16;
 
-/** The first /24 from 10.0.200.0 on in which there is nobody. */
+/** The first unused /24 at or above 10.0.200.0. */
 export function freeSubnet(known: readonly Taken[], { nodes }: Pick<Around, 'nodes'>): string {
   const machines = nodes.flatMap(({ address }) => {
     const [a, b] = address.split('.');
@@ -82,7 +91,7 @@ export function freeSubnet(known: readonly Taken[], { nodes }: Pick<Around, 'nod
   return formatSubnet({ first, prefix: PREFIX });
 }
 
-/** For a file that names no subnet: a cluster keeps the one that it has. */
+/** The subnet for a file that specifies none. An existing cluster keeps its current subnet. */
 export function subnetFor(
   cluster: string,
   others: readonly OtherCluster[],
@@ -95,7 +104,7 @@ export function subnetFor(
   );
 }
 
-/** A node whose own address is in the subnet: what comes from there would never be answered. */
+/** Finds a node whose address lies in the subnet. Replies from containers would never reach it. */
 export const nodeInside = (
   subnet: Subnet,
   { nodes }: Around,

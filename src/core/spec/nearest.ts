@@ -1,9 +1,11 @@
-/** Finds the word that was probably meant. */
+/** Suggests corrections for misspelled names. */
 
 /** Words longer than this are not compared: no field or parameter is that long. */
 const WORD_LENGTH_MAX = 80;
 
-/** Number of insertions, deletions, replacements and swaps of neighbours between two words. */
+/**
+ * The number of insertions, deletions, substitutions and adjacent transpositions between two words.
+ */
 export function editDistance(a: string, b: string): number {
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, column) => column)];
   const at = (row: number, column: number) => rows[row]?.[column] ?? Infinity;
@@ -24,7 +26,7 @@ export function editDistance(a: string, b: string): number {
   return at(a.length, b.length);
 }
 
-/** The known word that is nearest, when it is near enough to be what was meant; else null. */
+/** The closest known word, or null if none is close enough to suggest a typo. */
 export function nearest(word: string, known: readonly string[]): string | null {
   if (word.length > WORD_LENGTH_MAX) return null;
   const plain = (text: string) => text.toLowerCase().replaceAll(/[-_]/g, '');

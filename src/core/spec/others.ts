@@ -1,21 +1,21 @@
-/** The clusters beside the one that is checked. */
+/** The existing clusters against which a document is validated. */
 import { type Draft } from './draft';
 import { type NodeChoice } from './generated';
 
-/** What another cluster already has. */
+/** The resources that an existing cluster uses. */
 export interface OtherCluster {
   readonly cluster: string;
   readonly subnet: string;
-  /** Major version of PostgreSQL that its data belongs to; absent: it has none yet. */
+  /** The PostgreSQL major version of the cluster's data. Absent before initialization. */
   readonly dataVersion?: number;
-  /** Where its data is, when that is not on a volume of each server. */
+  /** Present if the data is on shared storage instead of per-server volumes. */
   readonly sharedStorage?: object;
   readonly servers?: readonly {
     readonly name: string;
     readonly node: Draft<NodeChoice>;
     readonly port?: number;
   }[];
-  /** On the node of each server, or on its own. */
+  /** Endpoints run on `nodes` if given, and otherwise on each server's node. */
   readonly endpoint?: {
     readonly port: number;
     readonly readOnlyPort: number | null;

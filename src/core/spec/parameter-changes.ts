@@ -1,6 +1,6 @@
 /**
- * What a change of a parameter takes. The servers decide by what they say of themselves
- * (`pg_settings.pending_restart`); this is what a plan can know before they have been asked.
+ * Predicts for a plan whether a parameter change needs a reload or a restart. Actual restarts are
+ * based on each server's `pg_settings.pending_restart`.
  */
 import { LIMIT_NAMES, limitOf } from '../postgres/limits';
 import { type SeenReport } from '../observation';
@@ -8,8 +8,8 @@ import { type Situation } from '../situation';
 import { type PostgresSpec } from './spec';
 
 /**
- * `context = 'postmaster'` in `pg_settings`, of PostgreSQL 15 to 18 (manual: "pg_settings"); a
- * parameter of an extension may need a restart as well.
+ * Parameters with `context = 'postmaster'` in PostgreSQL 15 to 18 (manual: "pg_settings").
+ * Extension parameters may also need a restart.
  */
 const RESTART_PARAMETERS: ReadonlySet<string> = new Set(
   (
@@ -33,16 +33,16 @@ const RESTART_PARAMETERS: ReadonlySet<string> = new Set(
   ).split(' '),
 );
 
-/** Later versions take a change of these by a reload. */
+/** The last major version in which each parameter needs a restart instead of a reload. */
 const RESTART_UNTIL: Readonly<Record<string, number>> = { autovacuum_max_workers: 17 };
 
-/** `name` in small letters; `version` is the major one of PostgreSQL. */
+/** `name` must be lowercase. `version` is the PostgreSQL major version. */
 export const takesRestart = (name: string, version: number): boolean =>
   RESTART_PARAMETERS.has(name) && version <= (RESTART_UNTIL[name] ?? Infinity);
 
 type Settings = Pick<PostgresSpec, 'version' | 'parameters'>;
 
-/** What the servers do to bring a changed parameter into force, for a plan. */
+/** Describes for a plan how a parameter change takes effect. */
 export function effectOf(name: string, before: Settings, after: Settings): string {
   const plain = name.toLowerCase();
   if (plain.includes('.')) return 'reload; restart where its extension asks for one';
@@ -65,7 +65,7 @@ const lower = (parameters: Parameters): Parameters =>
     Object.entries(parameters).map(([name, value]) => [name.toLowerCase(), value]),
   );
 
-/** What the servers will say once they have been told: for a plan, before they are. */
+/** Simulates the reports that servers will send after receiving the new parameters. */
 export function afterNewParameters(situation: Situation, before: Parameters): Situation {
   const { record, state, observation } = situation;
   const { parameters: after, version } = record.spec.postgres;

@@ -1,17 +1,17 @@
 /**
- * Whether PostgreSQL would take a parameter and its value: names, kinds, units and ranges as each
- * version shows them in `pg_settings`. Values are read as the server reads them (guc.c, `parse_int`,
- * `parse_real`, `parse_bool`); what only a running server can judge, such as the name of a locale, is
- * left to it. Pure.
+ * Validates parameter names, types, units and ranges against each PostgreSQL version's
+ * `pg_settings`. Values are parsed as in the server (guc.c, `parse_int`, `parse_real`,
+ * `parse_bool`). Values that only a running server can validate, such as locale names, are
+ * accepted.
  */
 import { parameterText, type ParameterValue } from './defaults';
 import { errorAt, fieldPath, quoted, warningAt, type Finding } from './findings';
 import { nearest } from './nearest';
 
-/** Of one parameter in some major versions. */
+/** A parameter's definition in the listed major versions. */
 export interface ParameterForm {
   readonly versions: readonly number[];
-  /** Absent: nobody knows what it may be. */
+  /** Absent if the type is unknown. */
   readonly type?: 'bool' | 'integer' | 'real' | 'string' | 'enum';
   /** `kB`, `8kB`, `ms`, … */
   readonly unit?: string;
@@ -20,25 +20,27 @@ export interface ParameterForm {
   readonly values?: readonly string[];
 }
 
-/** By their names in small letters. */
+/** Keyed by lowercase name. */
 export type ParameterForms = Readonly<Record<string, readonly ParameterForm[]>>;
 
 interface Wrong {
   readonly message: string;
   readonly hint: string;
-  /** A minor release may bring a parameter of which this table knows nothing. */
+  /**
+   * Report only a warning, because a minor release may have added a parameter that the table lacks.
+   */
   readonly isPerhaps?: boolean;
 }
 
-/** They still work under their first names (guc.c, `map_old_guc_names`). */
+/** Former names that are still accepted (guc.c, `map_old_guc_names`). */
 const OLD_NAMES: readonly string[] = ['sort_mem', 'vacuum_mem', 'force_parallel_mode'];
 
-/** In bytes and in milliseconds; the same names as PostgreSQL's, capitals and all. */
+/** PostgreSQL's case-sensitive units, in bytes and milliseconds. */
 const UNITS = {
   size: { B: 1, kB: 1024, MB: 1024 ** 2, GB: 1024 ** 3, TB: 1024 ** 4 },
   time: { us: 0.001, ms: 1, s: 1000, min: 60_000, h: 3_600_000, d: 86_400_000 },
 } as const;
-/** What people write for them. */
+/** Common misspellings of units, used for hints. */
 const SPELLINGS: Readonly<Record<string, readonly string[]>> = {
   kB: ['k', 'kib'],
   MB: ['m', 'mib'],
@@ -50,7 +52,9 @@ const SPELLINGS: Readonly<Record<string, readonly string[]>> = {
   d: ['day', 'days'],
 };
 const NUMBER = /^\s*([-+]?(?:0x[\da-f]+|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?))\s*([a-z]*)\s*$/i;
-/** Values that `pg_settings` does not name, by one that it names beside them (guc_tables.c). */
+/**
+ * Enum values that `pg_settings` hides, keyed by a visible value of the same enum (guc_tables.c).
+ */
 const UNNAMED: Readonly<Record<string, readonly string[]>> = {
   on: ['true', 'yes', '1', 'false', 'no', '0'],
   off: ['true', 'yes', '1', 'false', 'no', '0'],
@@ -58,7 +62,10 @@ const UNNAMED: Readonly<Record<string, readonly string[]>> = {
   minimal: ['archive', 'hot_standby'],
 };
 
-/** Those that a version of PostgreSQL refuses; names with a dot are an extension's. */
+/**
+ * Finds parameters that this PostgreSQL version would reject. Skips extension parameters, whose
+ * names contain a dot.
+ */
 export function checkForms(
   path: string,
   parameters: Readonly<Record<string, ParameterValue>>,
@@ -92,7 +99,10 @@ function judge(name: string, text: string, version: number, forms: ParameterForm
 /** File modes: PostgreSQL's manual writes them in octal, with a leading 0. */
 const MODES: readonly string[] = ['log_file_mode', 'unix_socket_permissions'];
 
-/** Whether PostgreSQL must get the value as it is written: `1.10` is no number there. */
+/**
+ * Whether the value must reach PostgreSQL verbatim. For example, `1.10` must not become the number
+ * 1.1.
+ */
 export function isTextParameter(name: string, forms: ParameterForms): boolean {
   const kinds = kindsOf(name, forms);
   const isText = kinds.length > 0 && kinds.every((type) => type === 'string');
@@ -124,7 +134,7 @@ function judgeValue(name: string, text: string, form: ParameterForm): Wrong | nu
   }
 }
 
-/** So many letters are enough: they are the beginning of no other word (bool.c, `parse_bool`). */
+/** The length of each word's shortest unambiguous prefix (bool.c, `parse_bool`). */
 const BOOLEANS = { true: 1, false: 1, yes: 1, no: 1, on: 2, off: 2, 1: 1, 0: 1 };
 
 function isBoolean(text: string): boolean {
@@ -155,7 +165,7 @@ function judgeNumber(name: string, text: string, form: ParameterForm): Wrong | n
   return judgeRange(name, text, { form, unit, value: numberOf(digits) * factor });
 }
 
-/** As C's strtol() with base 0 does: `0600` is octal. */
+/** Like C's strtol() with base 0, reads `0600` as octal. */
 const numberOf = (digits: string): number =>
   /^[-+]?0[0-7]+$/.test(digits) ? parseInt(digits, 8) : Number(digits);
 
@@ -174,14 +184,14 @@ function judgeRange(
   };
 }
 
-/** As C's rint(): a half goes to the even neighbour. */
+/** Rounds half to even, like C's rint(). */
 function roundToEven(value: number): number {
   const floor = Math.floor(value);
   if (value - floor !== 0.5) return Math.round(value);
   return floor % 2 === 0 ? floor : floor + 1;
 }
 
-/** `8kB` is a unit, too: a block. */
+/** Splits a unit such as `8kB` (one block) into a multiplier and a base unit. */
 function partsOf(unit: string): { readonly count: number; readonly base: string } {
   const [, count = '', base = ''] = /^(\d*)(.*)$/.exec(unit) ?? [];
   return { count: count === '' ? 1 : Number(count), base };
@@ -192,7 +202,10 @@ function kindOf(unit: string): Readonly<Record<string, number>> | null {
   return Object.values(UNITS).find((units) => Object.hasOwn(units, base)) ?? null;
 }
 
-/** By how much a number in the written unit is multiplied; null: it is no unit of this parameter. */
+/**
+ * The factor that converts the written unit to the parameter's unit, or null if they are
+ * incompatible.
+ */
 function factorOf(written: string, unit: string): number | null {
   const units = kindOf(unit);
   if (units === null || !Object.hasOwn(units, written)) return null;

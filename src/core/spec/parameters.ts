@@ -1,13 +1,13 @@
 /**
- * Which PostgreSQL parameters are the user's. Those that decide what a server is, how it is
- * reached, where its logs go and whether a copy can be trusted belong to pgswarm: the rows say why
- * and what to use instead (manual: "Server Configuration").
+ * Checks which PostgreSQL parameters a user may set. pgswarm reserves those that control
+ * replication roles, connectivity, log output and data integrity. Each table entry gives the reason
+ * and an alternative (manual: "Server Configuration").
  */
 import { parameterText, type ParameterValue } from './defaults';
 import { errorAt, fieldPath, quoted, warningAt, type Finding } from './findings';
 
 interface OwnedParameter {
-  /** A name, or a family that ends in `*`. */
+  /** An exact name, or a prefix followed by `*`. */
   readonly name: string;
   readonly reason: string;
   readonly instead: string;
@@ -120,7 +120,7 @@ const OWNED: readonly OwnedParameter[] = [
   { name: 'ssl_*', reason: tls, instead: 'see `spec.tls`' },
 ];
 
-/** Values that PostgreSQL shows under the name of a parameter, and that no file can set. */
+/** Read-only parameters, which cannot be set in a configuration file. */
 const PRESETS: ReadonlySet<string> = new Set(
   (
     'block_size data_checksums data_directory_mode debug_assertions huge_pages_status in_hot_standby ' +
@@ -130,10 +130,13 @@ const PRESETS: ReadonlySet<string> = new Set(
   ).split(' '),
 );
 
-/** A plain name, or `extension.name`; PostgreSQL does not tell capitals from small letters. */
+/** Matches `name` or `extension.name`. Parameter names are case-insensitive. */
 const NAME = /^[A-Za-z_][A-Za-z0-9_]{0,62}(\.[A-Za-z_][A-Za-z0-9_]{0,62})?$/;
 
-/** Each standby streams once, and a clone needs two more connections; any server may be primary. */
+/**
+ * Each standby needs one connection to stream, and a clone needs two more. This applies to every
+ * server, since any may become primary.
+ */
 export const walSendersMin = (servers: number): number => 2 * (servers - 1) + 2;
 /** One slot for each standby, and one to spare for a server that is being replaced. */
 export const replicationSlotsMin = (servers: number): number => servers;
@@ -181,15 +184,15 @@ function checkName(at: string, name: string): Finding[] {
 const covers = (row: string, name: string): boolean =>
   row.endsWith('*') ? name.startsWith(row.slice(0, -1)) : name === row;
 
-/** A value becomes one line of a file: it must not be able to begin another. */
+/** Rejects control characters, which could inject additional lines into the configuration file. */
 function checkText(at: string, text: string): Finding[] {
-  // eslint-disable-next-line no-control-regex -- control characters are what is looked for
+  // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (!/[\u0000-\u001f\u007f]/.test(text)) return [];
   const message = 'the value has a line break or another control character in it';
   return [errorAt(at, message, 'write it on one line')];
 }
 
-/** Parameters of which only some values are the user's. */
+/** Checks parameters for which only some values are allowed or advisable. */
 function checkValue(at: string, name: string, text: string, servers: number): Finding[] {
   if (name === 'wal_level' && !['replica', 'logical'].includes(text.toLowerCase())) {
     const message = `wal_level ${quoted(text)} is not enough: standbys need replica or logical`;

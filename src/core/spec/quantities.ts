@@ -1,7 +1,7 @@
 /**
- * Durations and sizes as the user writes them. Sizes are PostgreSQL's: units of 1024, and the
- * spelling of the unit counts (manual: "Numeric with Unit"). A number without a unit is refused:
- * PostgreSQL would read it in a unit that differs from parameter to parameter.
+ * Parses and formats durations and sizes. As in PostgreSQL, size units are case-sensitive multiples
+ * of 1024 (manual: "Numeric with Unit"). A unit is required, because PostgreSQL's implicit unit
+ * varies by parameter.
  */
 
 /** Units, smallest first. */
@@ -46,13 +46,16 @@ export type Parsed =
   | { readonly kind: 'value'; readonly value: number }
   | { readonly kind: 'problem'; readonly message: string; readonly hint: string };
 
-/** At most three decimals, and the result must be whole: `1.5s` is 1500 ms, `0.5ms` is nothing. */
+/**
+ * Allows up to three decimal places. The result must be an integer: `1.5s` is 1500 ms, but `0.5ms`
+ * is invalid.
+ */
 const FORM = /^(\d{1,15})(?:\.(\d{1,3}))? ?([A-Za-z]*)$/;
 
-/** Milliseconds. */
+/** Returns milliseconds. */
 export const parseDuration = (text: string): Parsed => parse(text, DURATION);
 
-/** Bytes. */
+/** Returns bytes. */
 export const parseSize = (text: string): Parsed => parse(text, SIZE);
 
 /** The shortest exact spelling that `parseDuration` reads: `90s`, `2m`, `3.6s`, `500ms`. */
@@ -61,7 +64,7 @@ export function formatDuration(ms: number): string {
   return ms >= 1000 && ms % 1000 !== 0 ? `${ms / 1000}s` : format(ms, DURATION_UNITS);
 }
 
-/** The largest unit that divides it: `16MB`, `1025B`. */
+/** Uses the largest unit that divides the size exactly, as in `16MB` or `1025B`. */
 export const formatSize = (bytes: number): string => format(bytes, SIZE_UNITS);
 
 function parse(text: string, quantity: Quantity): Parsed {

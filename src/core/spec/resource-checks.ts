@@ -1,9 +1,12 @@
-/** Checks of what a server may take of its machine, and whether PostgreSQL's memory fits into it. */
+/**
+ * Validates resource limits and reservations, and checks that PostgreSQL's memory settings fit the
+ * limit.
+ */
 import type { SpecDraft } from './draft';
 import { errorAt, fieldPath, warningAt, type Finding } from './findings';
 import { parseSize } from './quantities';
 
-/** Below this PostgreSQL and its instance manager do not even start. */
+/** The minimum memory that PostgreSQL and the instance manager need to start. */
 const MEMORY_MIN = 256 * 1024 ** 2;
 
 export function checkResources({ resources, postgres }: SpecDraft): Finding[] {
@@ -42,7 +45,10 @@ function memoryOf(
 
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** PostgreSQL's own values do not depend on the machine; nobody's are changed for a limit. */
+/**
+ * Neither PostgreSQL nor pgswarm adapts `shared_buffers` to the memory limit, so warn if it is
+ * unset or too large.
+ */
 function checkBuffers(limit: number, parameters: Parameters): Finding[] {
   const given = parameters['shared_buffers'];
   const at = fieldPath('spec.postgres.parameters', 'shared_buffers');
@@ -51,7 +57,7 @@ function checkBuffers(limit: number, parameters: Parameters): Finding[] {
     const message = 'PostgreSQL uses 128MB of the memory that it may take for its buffers';
     return [warningAt(at, message, usual)];
   }
-  // A number alone counts pages.
+  // A value without a unit is a number of 8 kB pages.
   const parsed = parseSize(typeof given === 'number' ? `${given * 8}kB` : String(given));
   if (parsed.kind === 'problem' || parsed.value <= limit / 2) return [];
   const message = `${String(given)} is more than half of the memory that the server may take: it is killed when its sessions want the rest`;

@@ -1,4 +1,7 @@
-/** Checks of `sharedStorage`: there are no standbys with a copy of their own, and so none of what they do. */
+/**
+ * Validates `sharedStorage`. Such a cluster has no replicating standbys, so features that need them
+ * are rejected.
+ */
 import type { SpecDraft } from './draft';
 import { errorAt, warningAt, type Finding } from './findings';
 import type { OtherCluster } from './others';
@@ -13,7 +16,10 @@ export function checkSharedStorage(spec: SpecDraft, own: OtherCluster | undefine
   return [...moved, ...checkPlace(sharedStorage), ...checkStandbys(spec), ...checkCount(spec)];
 }
 
-/** The data would stay where it is. */
+/**
+ * Rejects switching an initialized cluster to or from shared storage, because its data would not be
+ * moved.
+ */
 function checkMove(isShared: boolean, own: OtherCluster | undefined): Finding[] {
   if (own?.dataVersion === undefined || (own.sharedStorage !== undefined) === isShared) return [];
   const message = isShared

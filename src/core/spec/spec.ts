@@ -3,8 +3,8 @@ import { type RemoteSpec } from '../remote/spec';
 import { type RestoreOrder } from '../restore/bootstrap';
 
 /**
- * What the user wants, defaults applied, durations in milliseconds and sizes in bytes.
- * Written by `withDefaults`; everything after it reads this type and never the YAML.
+ * The desired cluster configuration, with defaults applied, durations in milliseconds and sizes in
+ * bytes. `withDefaults` produces it, and later stages read this type instead of the YAML.
  */
 export interface Spec {
   /** `metadata.name`: at most 30 characters, a DNS label. */
@@ -17,71 +17,80 @@ export interface Spec {
   readonly primary: string;
   /** Sorted by name; at least one. */
   readonly servers: readonly ServerSpec[];
-  /** Where the first data comes from; absent: the cluster begins empty. */
+  /** The source of the initial data. If absent, the cluster starts empty. */
   readonly bootstrap?: { readonly restore: RestoreOrder };
   readonly switchover: {
-    /** A target that is further behind than this is refused. */
+    /** A switchover is refused if the target lags by more than this. */
     readonly lagBytesMax: number;
-    /** How long writes may be stopped before the old primary starts again. */
+    /**
+     * The maximum write downtime before the switchover is abandoned and the old primary restarts.
+     */
     readonly timeoutMs: number;
   };
   readonly replication: {
-    /** null: asynchronous. */
+    /** Null for asynchronous replication. */
     readonly synchronous: SynchronousSpec | null;
   };
   readonly failover: {
     readonly mode: 'manual' | 'automatic';
     /** Length of the primary's lease. */
     readonly ttlMs: number;
-    /** A candidate that is known to miss more than this is not promoted. */
+    /** A candidate known to lag by more than this is not promoted. */
     readonly lagBytesMax: number;
-    /** Wait so much longer once the primary is known to be gone. */
+    /** An additional delay after the primary is known to have failed. */
     readonly delayMs: number;
-    /** Of two equal candidates the higher one is promoted; 0 is never promoted. */
+    /**
+     * The higher priority wins between otherwise equal candidates. Priority 0 is never promoted.
+     */
     readonly priorities: Readonly<Record<string, number>>;
-    /** `auto` moves the role back to the declared primary after `failbackAfterMs`; `adopt` commits the
-     * new primary to the Git repository that the spec comes from. */
+    /**
+     * `auto` switches back to the declared primary after `failbackAfterMs`. `adopt` commits the new
+     * primary to the spec's Git repository.
+     */
     readonly failback: 'hold' | 'auto' | 'adopt';
     readonly failbackAfterMs: number;
   };
   readonly update: UpdateSpec;
-  /** One set of data for all servers; absent: each has its own copy. */
+  /** One set of data for all servers. If absent, each server has its own copy. */
   readonly sharedStorage?: SharedStorageSpec;
-  /** Beside the owner; absent: none. */
+  /** Database roles in addition to `postgres.owner`, if any. */
   readonly roles?: readonly RoleSpec[];
-  /** Beside the first one; absent: none. */
+  /** Databases in addition to `postgres.database`, if any. */
   readonly databases?: readonly DatabaseSpec[];
-  /** Absent: none, as the next. */
+  /** Absent if there are none, as is `subscriptions`. */
   readonly publications?: readonly PublicationSpec[];
   readonly subscriptions?: readonly SubscriptionSpec[];
-  /** Absent: whoever asks for TLS gets it. */
+  /** If absent, TLS is offered but not required. */
   readonly tls?: {
     readonly mode: 'offered' | 'required';
     /** Docker secret with the user's own certificate. */
     readonly secret?: string;
   };
-  /** Absent: clients connect to the servers themselves. */
+  /** If absent, clients connect directly to the servers. */
   readonly endpoint?: EndpointSpec;
   readonly archive: ArchiveSpec;
   readonly backup: BackupSpec;
-  /** Absent, as the next two: what a person sets of the services with Docker stays. */
+  /**
+   * If this, `ulimits` or `logging` is absent, the corresponding manual settings of the Docker
+   * services are preserved.
+   */
   readonly resources?: ResourcesSpec;
-  /** By name; soft and hard limit are one, and -1 is none. */
+  /** Keyed by name. Each value sets both the soft and hard limit; -1 is unlimited. */
   readonly ulimits?: Readonly<Record<string, number>>;
   readonly logging?: LoggingSpec;
-  /** Absent: the cluster goes on when its file is gone from the Git repository. */
+  /** If absent, the cluster keeps running when its file is removed from the Git repository. */
   readonly deletionPolicy?: 'delete';
 }
 
 export type SharedStorageSpec =
-  /** Mounted on every node. */
+  /** A path that is already mounted on every node. */
   | { readonly path: string }
-  /** Docker mounts it. */
+  /** A volume that Docker mounts. */
   | { readonly driver: string; readonly options: Readonly<Record<string, string>> };
 
 export interface NetworkSpec {
   readonly subnet: string;
-  /** Absent: Docker's own, or what the network was made with. */
+  /** If absent, the existing network's MTU or Docker's default applies. */
   readonly mtu?: number;
   readonly encrypted?: true;
 }
@@ -91,7 +100,7 @@ export interface ResourcesSpec {
   readonly reservations: Amounts;
 }
 
-/** 0: none. */
+/** 0 means no limit or reservation. */
 export interface Amounts {
   readonly cpus: number;
   readonly memoryBytes: number;
@@ -102,25 +111,28 @@ export interface LoggingSpec {
   readonly options: Readonly<Record<string, string>>;
 }
 
-/** How what needs a restart, or a new container, is brought to the servers. */
+/** Controls the rollout of changes that need a restart or a new container. */
 export interface UpdateSpec {
-  /** `supervised`: only the standbys by themselves; the primary's turn is a person's decision. */
+  /**
+   * With `supervised`, only standbys are updated automatically. The user decides when to update the
+   * primary.
+   */
   readonly primary: 'automatic' | 'supervised';
-  /** Absent: the servers get the image of another operator when a person says so. */
+  /** If absent, servers adopt an upgraded operator's image only on user request. */
   readonly window?: ImageWindow;
 }
 
 export interface RoleSpec {
   readonly name: string;
-  /** `none`: a person sets one. */
+  /** With `none`, the user sets the password. */
   readonly password: 'generated' | 'none';
-  /** Docker secret that holds it. */
+  /** The Docker secret that holds the password. */
   readonly passwordSecret?: string;
   readonly memberOf: readonly string[];
-  /** -1: none. */
+  /** -1 is unlimited. */
   readonly connectionLimit: number;
   readonly settings: Readonly<Record<string, string>>;
-  /** It may replicate, as subscriptions do; absent: it may not. */
+  /** Set if the role may open replication connections, as subscribers do. */
   readonly replication?: true;
 }
 
@@ -129,15 +141,15 @@ export interface DatabaseSpec {
   readonly owner: string;
   /** `NAME` or `NAME=VERSION`. */
   readonly extensions: readonly string[];
-  /** Absent: that of `template1`. */
+  /** Defaults to the locale of `template1`. */
   readonly locale?: string;
-  /** -1: none. */
+  /** -1 is unlimited. */
   readonly connectionLimit: number;
-  /** Defaults of the sessions in it; absent: none. */
+  /** Session defaults for this database, if any. */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
-/** Without tables and schemas: every table of the database. */
+/** Publishes all tables of the database if both `tables` and `schemas` are empty. */
 export interface PublicationSpec {
   readonly name: string;
   readonly database: string;
@@ -154,9 +166,9 @@ export interface SubscriptionSpec {
   readonly from: PublisherSpec;
 }
 
-/** Another PostgreSQL, of whatever kind. */
+/** The source of a subscription, which need not be managed by pgswarm. */
 export interface PublisherSpec {
-  /** `HOST` or `HOST:PORT`, of every server that may be primary. */
+  /** The `HOST` or `HOST:PORT` of every server that can be the primary. */
   readonly hosts: readonly string[];
   readonly database: string;
   readonly user: string;
@@ -165,20 +177,20 @@ export interface PublisherSpec {
   readonly tls: 'offered' | 'required';
 }
 
-/** One address for all clients. */
+/** Provides a single address for all clients. */
 export interface EndpointSpec {
-  /** Absent: those of the servers. */
+  /** Defaults to the servers' nodes. */
   readonly nodes?: readonly NodeSelector[];
-  /** Published on the nodes; leads to the primary. */
+  /** The published port that routes to the primary. */
   readonly port: number;
-  /** Leads to the standbys; null: there is none. */
+  /** The port that routes to the standbys, or null if disabled. */
   readonly readOnlyPort: number | null;
   readonly pooling: 'session' | 'transaction';
-  /** Of one endpoint. */
+  /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
 }
 
-/** Begins as a crontab says, and is over after `forMs`. */
+/** A window for image updates that opens on a cron schedule and lasts `forMs`. */
 export interface ImageWindow {
   /** Five fields, as in a crontab. */
   readonly schedule: string;
@@ -189,38 +201,38 @@ export interface ImageWindow {
 
 export interface ArchiveSpec {
   readonly compression: Compression;
-  /** A segment that is not full is archived after this long; 0: never. */
+  /** A partially filled segment is archived after this interval. 0 disables the timeout. */
   readonly timeoutMs: number;
-  /** A copy off site; absent: there is none. */
+  /** The off-site destination, if any. */
   readonly remote?: RemoteSpec;
 }
 
 export interface BackupSpec {
   readonly retention: RetentionSpec;
-  /** In the user's order. */
+  /** In declaration order. */
   readonly schedules: readonly ScheduleSpec[];
-  /** Absent: drills are made when a person asks for one, and nothing is asked of the data. */
+  /** If absent, restore drills run only on request and without a validation query. */
   readonly drill?: DrillSpec;
 }
 
 export interface DrillSpec {
-  /** Five fields, as in a crontab; null: never by itself. */
+  /** A five-field cron expression, or null to run only on request. */
   readonly schedule: string | null;
   /** IANA name. */
   readonly timeZone: string;
-  /** Must say true of what was restored. */
+  /** A query that must return true on the restored data. */
   readonly query: string | null;
-  /** null: a standby if there is one. */
+  /** If null, a standby is preferred. */
   readonly server: string | null;
-  /** From the copy off site. */
+  /** Restore from the off-site copy. */
   readonly remote?: boolean;
 }
 
-/** Nothing is thrown away while both are null. */
+/** Nothing is deleted if both fields are null. */
 export interface RetentionSpec {
-  /** So many usable backups, the newest. */
+  /** How many of the newest usable backups to keep. */
   readonly keep: number | null;
-  /** Every point since then stays reachable. */
+  /** Every point within this period must remain recoverable. */
   readonly maxAgeMs: number | null;
 }
 
@@ -232,7 +244,7 @@ export interface ScheduleSpec {
   readonly timeZone: string;
   readonly method: 'base' | 'dump' | 'snapshot';
   readonly incremental: boolean;
-  /** null: a standby if there is one. */
+  /** If null, a standby is preferred. */
   readonly server: string | null;
   readonly suspend: boolean;
 }
@@ -240,21 +252,27 @@ export interface ScheduleSpec {
 export type Compression = 'zstd' | 'lz4' | 'gzip' | 'none';
 
 export interface SynchronousSpec {
-  /** `any`: any `number` of the standbys; `first`: those of highest priority. */
+  /**
+   * `any` waits for a quorum of `number` standbys. `first` waits for those with the highest
+   * priority.
+   */
   readonly mode: 'any' | 'first';
   readonly number: number;
-  /** `preferred`: without enough standbys writes go on, and may be lost by a failover. */
+  /**
+   * With `preferred`, writes continue when there are too few standbys, and a failover may lose
+   * them.
+   */
   readonly durability: 'required' | 'preferred';
 }
 
-/** Major versions of PostgreSQL that pgswarm works with. */
+/** The supported PostgreSQL major versions. */
 export type PostgresVersion = 15 | 16 | 17 | 18;
 
 export interface PostgresSpec {
   readonly version: PostgresVersion;
-  /** The user's own settings; operator-owned ones have been refused by the checks. */
+  /** User settings. Validation has rejected those reserved by pgswarm. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** `pg_hba.conf` lines after the operator's own ones. */
+  /** `pg_hba.conf` lines, appended after pgswarm's own. */
   readonly hba: readonly string[];
   /** Database created with the cluster, and the role that owns it. */
   readonly database: string;
@@ -266,23 +284,25 @@ export interface ServerSpec {
   readonly node: NodeSelector;
   /** Published on the node in host mode; PostgreSQL itself always listens on 5432 in its container. */
   readonly port: number;
-  /** Absent: it streams, and stands by to take over. */
+  /** Absent for a regular streaming standby, which is a failover candidate. */
   readonly late?: LateSpec;
-  /** The standby that it follows while it is one; absent: it follows the primary. */
+  /**
+   * The upstream for cascading replication while this server is a standby. Defaults to the primary.
+   */
   readonly upstream?: string;
 }
 
-/** A standby that is delayed on purpose: never promoted by itself, and no commit waits for it. */
+/** A delayed standby, which is never promoted automatically and is never synchronous. */
 export interface LateSpec {
-  /** `archive`: it is fed from the archives alone. */
+  /** With `archive`, the standby receives WAL only from the archives. */
   readonly replication: 'streaming' | 'archive';
-  /** Answers queries; never false of one that streams. */
+  /** Whether the standby accepts queries. Always true for a streaming standby. */
   readonly hotStandby: boolean;
-  /** Every commit is replayed so much later than it was made; 0: as soon as it is there. */
+  /** The delay between a commit and its replay, or 0 for none. */
   readonly applyDelayMs: number;
 }
 
-/** Exactly one of the three. */
+/** Selects a node by exactly one of host name, ID or labels. */
 export type NodeSelector =
   | { readonly hostname: string }
   | { readonly id: string }
@@ -290,7 +310,7 @@ export type NodeSelector =
 
 /** A spec as it is kept in the store. */
 export interface SpecRecord {
-  /** +1 at every accepted change. */
+  /** Incremented by every accepted change. */
   readonly generation: number;
   readonly spec: Spec;
   /** The document as the user wrote it, parsed. */
@@ -298,10 +318,12 @@ export interface SpecRecord {
   readonly source: SpecSource;
   /** ISO 8601. */
   readonly appliedAt: string;
-  /** Digests of the watched file's contents that were applied before, newest last: an operator that
-   * takes over with an old copy of the file must not move the primary back. */
+  /**
+   * Digests of previously applied versions of the watched file, newest last. They prevent a new
+   * leading operator with a stale file from switching back to an earlier primary.
+   */
   readonly appliedDigests: readonly string[];
-  /** What was taken from a Git repository last; absent: nothing ever was. */
+  /** The last Git revision applied. Absent if none has been. */
   readonly followed?: Followed;
   /** Set by `pgswarm delete`: the operator removes the cluster's objects, then the records. */
   readonly deletion: { readonly removeVolumes: boolean } | null;

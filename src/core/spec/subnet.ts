@@ -1,4 +1,4 @@
-/** IPv4 subnets in CIDR notation, as overlay networks have them. */
+/** IPv4 subnets in CIDR notation, as used by overlay networks. */
 
 export interface Subnet {
   /** First address as an unsigned 32-bit number. */
@@ -51,13 +51,13 @@ export function overlaps(a: Subnet, b: Subnet): boolean {
   return a.first < b.first + sizeOf(b) && b.first < a.first + sizeOf(a);
 }
 
-/** The same of two as they are written; one that is not in IPv4 overlaps none. */
+/** Like `overlaps`, but takes CIDR strings. Returns false unless both are valid IPv4 subnets. */
 export function doOverlap(one: string, other: string): boolean {
   const [a, b] = [parseSubnet(one), parseSubnet(other)];
   return a.kind === 'subnet' && b.kind === 'subnet' && overlaps(a.subnet, b.subnet);
 }
 
-/** Whether an IPv4 address is in a subnet that is well-formed. */
+/** Whether a subnet contains an IPv4 address. Returns false if either is malformed. */
 export function isIn(subnet: string, address: string): boolean {
   const [outer, inner] = [parseSubnet(subnet), parseSubnet(`${address}/32`)];
   if (outer.kind !== 'subnet' || inner.kind !== 'subnet') return false;

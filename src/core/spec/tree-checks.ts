@@ -1,11 +1,11 @@
-/** Checks of `upstream`: that it leads to the primary, through standbys that pass WAL on. */
+/** Checks that each `upstream` chain reaches the primary through standbys that can forward WAL. */
 import { lineAbove } from '../replication/tree';
 import { isDelayedDraft } from './delayed-checks';
 import type { SpecDraft } from './draft';
 import { errorAt, quoted, warningAt, type Finding } from './findings';
 import { nearest } from './nearest';
 
-/** What the checks need of a server that has a name. */
+/** The fields of a named server that these checks use. */
 interface Named {
   readonly at: string;
   readonly name: string;
@@ -16,7 +16,7 @@ interface Named {
 
 export function checkUpstreams(spec: SpecDraft): Finding[] {
   const servers = namedServers(spec);
-  // A name that is wrong itself may be the one that was meant.
+  // If a server's name is invalid, that server may be the intended upstream, so report nothing.
   if (servers.length < (spec.servers?.length ?? 0)) return [];
   const findings = servers.flatMap((server) => checkUpstream(server, servers));
   const all = [...findings, ...checkLoops(servers)];
@@ -60,7 +60,7 @@ function checkUpstream(server: Named, servers: readonly Named[]): Finding[] {
   return [errorAt(at, message, hint)];
 }
 
-/** One finding for each loop, at its first server. */
+/** Reports each cycle once, at its first server. */
 function checkLoops(servers: readonly Named[]): Finding[] {
   const known = new Set<string>();
   return servers.flatMap(({ at, name }) => {
@@ -75,7 +75,9 @@ function checkLoops(servers: readonly Named[]): Finding[] {
   });
 }
 
-/** Only who follows the primary itself can confirm a commit to it, and take over in order. */
+/**
+ * Only standbys connected directly to the primary can acknowledge its commits or take over cleanly.
+ */
 function checkDirect(spec: SpecDraft, servers: readonly Named[]): Finding[] {
   const { primary, replication, failover } = spec;
   if (primary === undefined) return [];

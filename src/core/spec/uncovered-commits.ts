@@ -1,11 +1,16 @@
-/** Whose commits synchronous replication does not cover, because `synchronous_commit` says so in the spec. */
+/**
+ * Finds sessions whose `synchronous_commit` setting in the spec exempts them from synchronous
+ * replication.
+ */
 import { type Spec } from './spec';
 
-/** PostgreSQL takes a yes or a no for it, too (manual: "synchronous_commit"). */
+/** PostgreSQL also accepts Boolean spellings (manual: "synchronous_commit"). */
 const OFF: readonly string[] = ['off', 'false', 'no', '0'];
 const LOCAL: readonly string[] = [...OFF, 'local'];
 
-/** What such commits wait for instead; null: standbys have them on disk. */
+/**
+ * Describes the weaker guarantee of this value, or returns null if commits are flushed on standbys.
+ */
 export function uncoveredBy(value: string): string | null {
   const word = value.trim().toLowerCase();
   if (LOCAL.includes(word)) return 'commits do not wait for standbys';
@@ -14,7 +19,10 @@ export function uncoveredBy(value: string): string | null {
     : null;
 }
 
-/** As in `commits of the role reports`; empty: all are covered. */
+/**
+ * Phrases that complete `commits of …`, such as `the role reports`. Empty if all commits are
+ * protected.
+ */
 export const uncoveredCommits = (spec: Spec): readonly string[] =>
   sessionsWith(spec, (value) => uncoveredBy(value) !== null);
 
@@ -39,7 +47,10 @@ function sessionsWith(
   ];
 }
 
-/** `commits of the role reports and the database logs (synchronous_commit)`; null: all are covered. */
+/**
+ * Returns text such as `commits of the role reports and the database logs (synchronous_commit)`, or
+ * null if all commits are protected.
+ */
 export function uncoveredText(spec: Spec): string | null {
   const whose = uncoveredCommits(spec);
   return whose.length === 0 ? null : `commits of ${whose.join(' and ')} (synchronous_commit)`;

@@ -1,15 +1,15 @@
-/** Where the data of a cluster is, as people and Docker call it. */
+/** The volume names and paths that hold a cluster's data. */
 import { archiveVolumeName, dataVolumeName, sharedVolumeName } from '../names';
 import { type Spec } from './spec';
 
-/** Of one server; on shared storage it has a folder there. */
+/** A server's data volume, or its directory on shared storage. */
 export function dataPlaceOf({ cluster, sharedStorage }: Spec, server: string): string {
   if (sharedStorage === undefined) return dataVolumeName(cluster, server);
   const storage = 'path' in sharedStorage ? sharedStorage.path : sharedVolumeName(cluster);
   return `${storage}/${cluster}/${server}`;
 }
 
-/** What Docker has on the node of a server. What is on shared storage outlives it. */
+/** The Docker volumes on a server's node. Data on shared storage survives their removal. */
 export function volumesOf({ cluster, sharedStorage }: Spec, server: string): readonly string[] {
   const archive = archiveVolumeName(cluster, server);
   if (sharedStorage === undefined) return [dataVolumeName(cluster, server), archive];
