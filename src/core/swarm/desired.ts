@@ -1,7 +1,7 @@
 /**
- * What a cluster looks like in Swarm: one network, its secrets, and one service per server, as
- * plain values. A service is tied to its node and to its volumes by name; the role is not in it,
- * so that a change of role never replaces a container.
+ * The desired Swarm objects of a cluster: a network, secrets and one service per server. Each
+ * service is pinned to its node and named volumes. It does not include the replication role, so a
+ * role change never replaces a container.
  */
 import {
   archiveVolumeName,
@@ -30,38 +30,38 @@ import { type NetworkDesired, type SecretDesired, type ServiceDesired } from '..
 
 export { resolveNode } from './nodes';
 
-/** Tells the objects of a cluster from those of an earlier one with the same name. */
+/** Distinguishes a cluster's objects from those of an earlier cluster with the same name. */
 export const UID_LABEL = 'dev.pgswarm.uid';
 
 export const DATA_PATH = '/var/lib/pgswarm/data';
-/** Shared storage; the data volume of each server is a folder in it. */
+/** The mount point of shared storage, which has a data directory for each server. */
 export const SHARED_PATH = '/var/lib/pgswarm/shared';
 export const ARCHIVE_PATH = '/var/lib/pgswarm/archive';
-/** Another cluster's archive, from which this one is restored; read only. */
+/** The read-only mount point of the archive from which the cluster is bootstrapped. */
 export const SOURCE_PATH = '/var/lib/pgswarm/source';
-/** A volume that leads off site. */
+/** The mount point of an off-site volume. */
 export const REMOTE_PATH = '/var/lib/pgswarm/remote';
 
 /** Time between SIGTERM and SIGKILL: enough for the shutdown checkpoint of a busy primary. */
 export const STOP_GRACE_MS = 60_000;
-/** Time before Swarm starts a container again that has ended; it never gives up. */
+/** The delay before Swarm restarts an exited container. Attempts are unlimited. */
 const RESTART_DELAY_MS = 2_000;
 /**
- * Bound of `/dev/shm`, where parallel queries keep their shared memory (PostgreSQL manual,
- * `dynamic_shared_memory_type`). Docker's 64 MB end in "could not resize shared memory segment".
- * Pages count only when they are used.
+ * The size of `/dev/shm`, which parallel queries use (PostgreSQL manual:
+ * `dynamic_shared_memory_type`). Docker's default of 64 MB causes "could not resize shared memory
+ * segment". Unused pages consume no memory.
  */
 const SHARED_MEMORY_BYTES = 1024 ** 3;
-/** Readable, writable for all, and sticky, as `/dev/shm` is everywhere. */
+/** World-writable with the sticky bit, the standard mode of `/dev/shm`. */
 const SHARED_MEMORY_MODE = 0o1777;
 
-/** User and group `postgres` of the image; Docker wants them as text. */
+/** The UID and GID of `postgres` in the image. Docker requires a string. */
 const POSTGRES_UID = '999';
 const SECRET_MODE = 0o400;
 
 /** Docker counts durations in nanoseconds. */
 const NANOSECONDS = 1_000_000;
-/** And processors in billionths. */
+/** Docker measures CPUs in billionths. */
 const NANO = 1_000_000_000;
 
 const PURPOSES: readonly KeyPurpose[] = ['control', 'owner', 'replication'];
@@ -71,7 +71,7 @@ interface KeySecret {
   readonly name: string;
 }
 
-/** What a server has of the cluster's keys; the next ones beside them, while they are being changed. */
+/** The key secrets mounted in each server, including the next keys during a rotation. */
 const keySecrets = (
   { cluster }: Spec,
   { fingerprints }: Pick<DesiredFrom, 'fingerprints'>,
@@ -88,23 +88,26 @@ const keySecrets = (
 export interface DesiredObjects {
   readonly network: NetworkDesired;
   readonly secrets: readonly SecretDesired[];
-  /** In the spec's order; without those servers whose node is not known. */
+  /** In spec order. Omits servers whose node is unresolved. */
   readonly services: readonly ServiceDesired[];
 }
 
-/** What the spec does not say: it comes from the state, the operator, and what was seen of the nodes. */
+/** Inputs other than the spec, from the state record, the operator and the observed nodes. */
 export interface DesiredFrom {
   readonly uid: string;
   /** Used when the spec names no image. */
   readonly image: string;
-  /** By server; a server that is absent gets no service yet. */
+  /** Keyed by server name. A server without an entry gets no service yet. */
   readonly nodeIds: Readonly<Record<string, string>>;
-  /** By server: host name and address of its node; absent: not known. */
+  /** The host name and address of each server's node, if known. */
   readonly nodeNames?: Readonly<Record<string, readonly string[]>>;
-  /** Where endpoints run, if not beside the servers; without those that are not found. */
+  /**
+   * The explicitly configured endpoint nodes, omitting unresolved ones. If absent, endpoints run on
+   * the servers' nodes.
+   */
   readonly endpointNodes?: readonly NodeSeen[];
   readonly fingerprints: Fingerprints;
-  /** The server that is filled first; null once the cluster has its data. */
+  /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
 }
 
@@ -130,7 +133,7 @@ export function desiredNetwork({ cluster, network }: Spec): NetworkDesired {
   };
 }
 
-/** As Docker's overlay driver calls them (`docker network create --opt`). */
+/** Options for Docker's overlay driver (`docker network create --opt`). */
 export const networkOptions = ({
   mtu,
   encrypted,
@@ -157,7 +160,7 @@ function desiredService(
       Labels: { ...identity, [UID_LABEL]: around.uid, ...fromSpec(spec) },
       TaskTemplate: {
         ContainerSpec: containerOf(spec, server, around, identity),
-        // An id, because two nodes may have the same host name.
+        // Use the node ID, because host names may not be unique.
         Placement: { Constraints: [`node.id==${nodeId}`] },
         RestartPolicy: { Condition: 'any', Delay: RESTART_DELAY_MS * NANOSECONDS, MaxAttempts: 0 },
         Networks: [
@@ -168,9 +171,9 @@ function desiredService(
         ...loggingOf(spec),
       },
       Mode: { Replicated: { Replicas: 1 } },
-      // Never two containers on one volume.
+      // Avoid running two containers on the same volume.
       UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
-      // No virtual IP and no ingress mesh: the port belongs to the node, as the data does.
+      // Use no virtual IP or routing mesh. Like the data, the port is tied to the node.
       EndpointSpec: {
         Mode: 'dnsrr',
         Ports: [
@@ -186,7 +189,10 @@ function desiredService(
   };
 }
 
-/** What the spec sets of that which is a person's otherwise; nothing where it sets none of it. */
+/**
+ * Labels the service with the optional settings that the spec controls, which are otherwise left to
+ * the user. Adds no label if there are none.
+ */
 function fromSpec({ resources, ulimits = {}, logging }: Spec): Readonly<Record<string, string>> {
   const set = [
     ...(resources === undefined ? [] : ['resources']),
@@ -242,13 +248,15 @@ function containerOf(
       `PGSWARM_SERVER=${server.name}`,
       `PGSWARM_STOP_GRACE_MS=${STOP_GRACE_MS}`,
       ...sharedPlace(spec, server),
-      // Docker's template: which task this container is, the name under which Swarm reports its end.
+      // Docker expands this template to the task ID, which Swarm uses when it reports the
+      // container's exit.
       'PGSWARM_TASK={{.Task.ID}}',
     ],
-    // The image brings its own init.
+    // The image has its own init process.
     Init: false,
     StopGracePeriod: STOP_GRACE_MS * NANOSECONDS,
-    // Everything runs as an ordinary user on volumes that belong to it.
+    // No capabilities are needed, because all processes run as the unprivileged owner of the
+    // volumes.
     CapabilityDrop: ['ALL'],
     ...ulimitsOf(spec),
     Mounts: [
@@ -272,7 +280,7 @@ function containerOf(
   };
 }
 
-/** For the user `postgres`, under `/run/secrets`. */
+/** Mounts a secret under `/run/secrets`, readable only by `postgres`. */
 export const secretAt = (file: string, name: string): unknown => ({
   SecretName: name,
   File: { Name: file, UID: POSTGRES_UID, GID: POSTGRES_UID, Mode: SECRET_MODE },
@@ -299,7 +307,7 @@ const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
 export const ownCertificate = ({ tls }: Spec): readonly unknown[] =>
   tls?.secret === undefined ? [] : [secretAt(CERTIFICATE_FILE, tls.secret)];
 
-/** A named volume; Docker makes it with these labels when the node does not have it yet. */
+/** Mounts a named volume. Docker creates it with these labels if it does not exist on the node. */
 function volume(source: string, target: string, labels: Readonly<Record<string, string>>): unknown {
   return { Type: 'volume', Source: source, Target: target, VolumeOptions: { Labels: labels } };
 }
@@ -322,7 +330,7 @@ function dataOf(
   };
 }
 
-/** Other clusters may be on the same storage. */
+/** Paths include the cluster name, because several clusters may share the storage. */
 function sharedPlace({ cluster, sharedStorage }: Spec, { name }: ServerSpec): readonly string[] {
   if (sharedStorage === undefined) return [];
   const folder = `${SHARED_PATH}/${cluster}`;
@@ -330,8 +338,8 @@ function sharedPlace({ cluster, sharedStorage }: Spec, { name }: ServerSpec): re
 }
 
 /**
- * Only while the first server is filled. Later it is no part of the cluster any more, and nobody is
- * restarted for that: see `service-update`.
+ * Mounts the source archive only while the first server is initialized. The leftover mount does not
+ * trigger a restart afterward; see `service-update`.
  */
 function sourceOf({ bootstrap }: Spec, { name }: ServerSpec, { first }: DesiredFrom): unknown[] {
   if (bootstrap === undefined || name !== first) return [];

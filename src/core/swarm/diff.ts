@@ -1,15 +1,18 @@
 /**
- * Compares the service that should be with the one that Docker shows. Everything that pgswarm sets
- * is compared, except `DEFERRED`; what Docker adds by itself (`Isolation`, `Runtime`, `FailureAction`)
- * and what a person has added is not. A spec is first flattened to facts, `path → value`, so that comparing is comparing maps.
+ * Compares a desired service with the one that Docker reports. Every field that pgswarm sets is
+ * compared, except `DEFERRED`. Docker's defaults (`Isolation`, `Runtime`, `FailureAction`) and user
+ * additions are ignored. Both specs are first flattened into `path → value` facts.
  */
 import { isOwn } from './kept';
 import { type ServiceSpecDesired } from '../steps';
 
-/** Docker shows networks by id: the ids of those that are known, by name. */
+/** Known network IDs by name. Docker reports a service's networks by ID. */
 export type NetworkIds = Readonly<Record<string, string>>;
 
-/** Readable and sorted: `image a → b`, `env PGSWARM_SERVER missing`; empty when nothing differs. */
+/**
+ * Returns sorted descriptions such as `image a → b` or `env PGSWARM_SERVER missing`. Empty if the
+ * services match.
+ */
 export function differences(
   desired: ServiceSpecDesired,
   seen: unknown,
@@ -29,13 +32,16 @@ export function differences(
   return [...changed, ...others].toSorted();
 }
 
-/** The options of a log driver belong to it: they are all the spec's, or all a person's. */
+/**
+ * If the spec sets the log driver, it controls all of the driver's options. Otherwise the user
+ * does.
+ */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
   isOwn(path) || (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
 
 const LOG_DRIVER = 'log driver';
 
-/** The words for a mount that should not be there. */
+/** The description that `differences` returns for an unwanted mount. */
 export const unwantedMount = (target: string): string => unwanted(`mount ${target}`);
 
 const unwanted = (path: string): string => `${path} not wanted`;
@@ -45,12 +51,12 @@ interface Fact {
   readonly value: string;
   /** An entry of a collection. */
   readonly isItem: boolean;
-  /** Path of the entry that this is a part of. */
+  /** The path of the enclosing collection entry. */
   readonly within: string | null;
 }
 
 interface Place {
-  /** Docker's name of the field. */
+  /** The field name in the Docker API. */
   readonly field: string;
   /** Readable path so far. */
   readonly words: readonly string[];
@@ -62,9 +68,11 @@ const ROOT: Place = { field: '', words: [], within: null };
 type Fields = Readonly<Record<string, unknown>>;
 type Entry = readonly [key: string, value: unknown];
 
-/** A list or a map whose entries are known by a key: Docker may reorder it, and others may add to it. */
+/**
+ * A list or map compared by key, because Docker may reorder entries and users may add their own.
+ */
 interface Collection {
-  /** What an entry is called. */
+  /** The name for an entry in descriptions. */
   readonly noun: string;
   readonly entries: (value: unknown, networkIds: NetworkIds) => readonly Entry[];
 }
@@ -92,8 +100,8 @@ const COLLECTIONS: Readonly<Record<string, Collection>> = {
 };
 
 /**
- * Words for people, by field or by field within its parent; any other field is shown as Docker
- * spells it. Empty: the level only groups, or its entries have a noun of their own.
+ * Display names, keyed by `Field` or `Parent.Field`. Unlisted fields keep their Docker names. An
+ * empty name hides a level that only groups fields or whose entries have their own noun.
  */
 const WORDS: Readonly<Record<string, string>> = {
   TaskTemplate: '',
@@ -126,7 +134,7 @@ const WORDS: Readonly<Record<string, string>> = {
   Replicas: 'replicas',
 };
 
-/** Lists of plain values whose order means nothing. */
+/** Lists of scalars whose order is insignificant. */
 const UNORDERED: ReadonlySet<string> = new Set(['Aliases', 'CapabilityDrop']);
 
 /**
@@ -176,18 +184,18 @@ function factAt({ words, within }: Place, value: string): Fact {
   return { path: pathOf(words), value, isItem: false, within };
 }
 
-/** `NAME=value`, as Docker writes an environment variable. */
+/** Splits an environment entry of the form `NAME=value`. */
 function assignment(text: string): Entry {
   const at = text.indexOf('=');
   return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** A secret's reference without the id: the name says the same, and is what we know. */
+/** Removes the ID from a secret reference, because the desired spec identifies secrets by name. */
 function withoutId(reference: Fields): Fields {
   return Object.fromEntries(Object.entries(reference).filter(([field]) => field !== 'SecretID'));
 }
 
-/** Entries of a list of objects by one of their fields, `Outer.Inner` for a field of a field. */
+/** Keys a list of objects by a field. Use `Outer.Inner` for a nested field. */
 function keyedBy(field: string): (value: unknown) => readonly Entry[] {
   const [outer = '', inner] = field.split('.');
   return (value) =>
@@ -203,13 +211,13 @@ function networkNameOf(target: string, networkIds: NetworkIds): string {
   return Object.entries(networkIds).find(([, id]) => id === target)?.[0] ?? target;
 }
 
-/** Docker leaves zero values out of what it shows. */
+/** Docker omits zero values from its responses. */
 const ZEROS: ReadonlySet<string> = new Set(['', '0', 'false']);
 
 function isSame(wanted: Fact, found: Fact | undefined): boolean {
   if (found === undefined) return !wanted.isItem && ZEROS.has(wanted.value);
   if (wanted.value === found.value) return true;
-  // A registry's answer pins the tag that was asked for; it is still the image that was asked for.
+  // A tag that was pinned to a registry digest still matches the requested image.
   return wanted.path === WORDS['Image'] && found.value.startsWith(`${wanted.value}@sha256:`);
 }
 

@@ -12,10 +12,10 @@ export interface Drift {
   readonly paths: readonly string[];
 }
 
-/** It goes with the next update: by itself it is not worth a restart. */
+/** A leftover bootstrap mount does not justify a restart. The next update removes it. */
 const SOURCE_LEFT = unwantedMount(SOURCE_PATH);
 
-/** Services that are not as desired, standbys before the primary. */
+/** The services that differ from their desired spec, with standbys before the primary. */
 export function drifts(view: View): readonly Drift[] {
   const known = DRIFTS.get(view);
   if (known !== undefined) return known;
@@ -26,7 +26,7 @@ export function drifts(view: View): readonly Drift[] {
   return found;
 }
 
-/** Several rules ask for them. */
+/** Cached because several rules need the result. */
 const DRIFTS = new WeakMap<View, readonly Drift[]>();
 
 function driftOf(server: ServerView, view: View): Drift | null {
@@ -38,8 +38,8 @@ function driftOf(server: ServerView, view: View): Drift | null {
 }
 
 /**
- * Comparing is the dearest part of a look, and what is compared hardly ever changes: what was found
- * last is kept for as long as that sight of Swarm is.
+ * The comparison is the most expensive part of a reconciliation round, and its inputs rarely
+ * change. The result is cached for the lifetime of the Swarm observation.
  */
 function differencesOf(
   { spec }: ServiceDesired,
@@ -62,7 +62,7 @@ interface Comparison {
 
 const COMPARED = new WeakMap<ServiceSeen, Comparison>();
 
-/** A Swarm with many clusters has many networks, and every cluster of one sight has the same. */
+/** Cached because the network list can be long and is shared by all clusters in an observation. */
 function idsOf(networks: readonly NetworkSeen[]): NetworkIds {
   const known = IDS.get(networks);
   if (known !== undefined) return known;
@@ -73,25 +73,25 @@ function idsOf(networks: readonly NetworkSeen[]): NetworkIds {
 
 const IDS = new WeakMap<readonly NetworkSeen[], NetworkIds>();
 
-/** Its container is not as declared, and will be replaced. */
+/** Whether the server's service differs from the spec, so that its container will be replaced. */
 export const isDrifted = (server: ServerView, view: View): boolean =>
   drifts(view).some((drift) => drift.server === server);
 
-/** Of the primary that accepts writes, when all the others are as declared. */
+/** The drift of a working primary, returned only once all other services are up to date. */
 export function driftOfPrimary(view: View): Drift | null {
   const [drift] = drifts(view);
   return drift !== undefined && isWorkingPrimary(drift.server, view) ? drift : null;
 }
 
 /**
- * One that does not work may be mended by the update; any other waits for its turn, and so does one that
- * is only not heard: it may work all the same.
+ * A working primary must wait its turn, whereas an update may fix a failed one. A primary that is
+ * not reporting counts as working while its task runs.
  */
 export const isWorkingPrimary = (server: ServerView, { primary }: View): boolean =>
   server === primary &&
   (server.asPrimary !== null || (server.report === null && server.task?.state === 'running'));
 
-/** Not every update replaces the container: this long after one it would be on its way out. */
+/** Not every update replaces the container. If one does, shutdown starts within this time. */
 const REPLACED_WITHIN_MS = 10_000;
 
 export function isJustUpdated({ name }: ServerView, { situation, state, nowMs }: View): boolean {
@@ -100,7 +100,7 @@ export function isJustUpdated({ name }: ServerView, { situation, state, nowMs }:
   return isRecent && state.systemIdentifier !== null;
 }
 
-/** It still runs, and will not for long. */
+/** Whether the container is still running but about to be replaced. */
 export function isBeingReplaced(server: ServerView, view: View): boolean {
   const { name, report } = server;
   const made = view.situation.observation.updates?.[name];

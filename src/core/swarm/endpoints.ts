@@ -1,4 +1,7 @@
-/** What the endpoints of a cluster look like in Swarm: a network for applications, and services on its nodes. */
+/**
+ * The desired Swarm objects for a cluster's endpoints: an application network and per-node
+ * services.
+ */
 import {
   applicationNetworkName,
   CLUSTER_LABEL,
@@ -20,12 +23,12 @@ export interface DesiredEndpoints {
   readonly services: readonly ServiceDesired[];
 }
 
-/** Tells an endpoint from a server. */
+/** Distinguishes endpoint services from server services. */
 export const ENDPOINT_LABEL = 'dev.pgswarm.endpoint';
 
 const NANOSECONDS = 1_000_000;
 const RESTART_DELAY_MS = 500;
-/** For transactions that are under way. */
+/** Allows open transactions to finish. */
 const STOP_GRACE_MS = 10_000;
 /**
  * Keepalives detect a dead peer only on an idle connection. With data in flight, this closes the
@@ -34,7 +37,7 @@ const STOP_GRACE_MS = 10_000;
  */
 const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 
-/** null: the spec has none. */
+/** Returns null if the spec has no endpoint. */
 export function desiredEndpoints(spec: Spec, around: DesiredFrom): DesiredEndpoints | null {
   const { cluster, endpoint, network } = spec;
   if (endpoint === undefined) return null;
@@ -58,9 +61,9 @@ export function desiredEndpoints(spec: Spec, around: DesiredFrom): DesiredEndpoi
 
 interface Place {
   readonly nodeId: string;
-  /** In the service's name: the first server there, or the beginning of the node's id. */
+  /** Part of the service name: the first server on the node, or a prefix of the node ID. */
   readonly server: string;
-  /** Under which clients reach it. */
+  /** The host names and addresses that clients use to reach the node. */
   readonly names: readonly string[];
 }
 
@@ -141,7 +144,7 @@ function serviceOf(
         ],
       },
       Mode: { Replicated: { Replicas: 1 } },
-      // The port is free only when the old one is gone.
+      // The old container must release the host port first.
       UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
       EndpointSpec: {
         Mode: 'dnsrr',
@@ -161,8 +164,8 @@ function serviceOf(
 const SERVERS = 'PGSWARM_SERVERS=';
 
 /**
- * The list of servers is only where an endpoint begins to look: as long as one of them is left, another
- * list is not worth the sessions that go through it.
+ * Keeps an endpoint's existing server list if it still contains a current server. The list only
+ * seeds discovery, so updating it does not justify disconnecting clients.
  */
 export function withServersOf(desired: ServiceDesired, seen: unknown): ServiceDesired {
   const { TaskTemplate: template } = desired.spec;

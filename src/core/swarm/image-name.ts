@@ -1,38 +1,37 @@
-/** Names of images: `registry.example.com/team/pgswarm:1.2@sha256:…`. */
+/** Image references, such as `registry.example.com/team/pgswarm:1.2@sha256:…`. */
 
-/** Major version of PostgreSQL unless another one is asked for. */
+/** The default PostgreSQL major version. */
 export const USUAL_POSTGRES = 17;
 
 /**
- * What `pgswarm image build` gives its image: the versions of pgswarm and PostgreSQL, and what else is in
- * it. So a name means the same on every node and at any time.
+ * The name assigned by `pgswarm image build`. It includes the pgswarm and PostgreSQL versions and
+ * any extras, so that it identifies the same contents on every node and over time.
  */
 export const builtImage = (version: string, postgres = USUAL_POSTGRES, more = ''): string =>
   `pgswarm:${version}-pg${postgres}${more === '' ? '' : `-${more}`}`;
 
-/** The registry that an image comes from, as Docker reads its name. */
+/** The registry of an image, determined by Docker's naming rules. */
 export function registryOf(image: string): string {
   const [first = '', ...rest] = image.split('/');
   const isRegistry = rest.length > 0 && (/[.:]/.test(first) || first === 'localhost');
   return !isRegistry || first === 'index.docker.io' ? 'docker.io' : first;
 }
 
-/** Without its digest, as people write it. */
 export const withoutDigest = (image: string): string => image.replace(/@.*$/, '');
 
 const TAG = /:(?<tag>[\w][\w.-]*)$/;
 
-/** `latest` where it has neither a tag nor a digest, as Docker takes it. */
+/** Like Docker, defaults to `latest` if there is neither a tag nor a digest. */
 export const withTag = (image: string): string =>
   image.includes('@') || TAG.test(image) ? image : `${image}:latest`;
 
 const VERSION = /^v?\d+\.\d+\.\d+/;
-/** `-pg17` and what follows it. */
+/** Matches the tag suffix that starts with the PostgreSQL version, such as `-pg17`. */
 const CONTENTS = /-pg\d+(-.*)?$/;
 
 /**
- * The image of another version, from the same place and with the same PostgreSQL. A tag that is no version,
- * like `dev` or `latest`, is one that moves: whoever uses it wants what is under that name now.
+ * The image for a different pgswarm version, with the same repository and PostgreSQL version. A
+ * floating tag such as `dev` or `latest` is kept, so that it resolves to its current image.
  */
 export function imageOfVersion(image: string, version: string): string {
   const name = withoutDigest(image);
@@ -42,12 +41,12 @@ export function imageOfVersion(image: string, version: string): string {
 }
 
 /**
- * Whether no registry can have it: names without a place are those of Docker's own images, and none of
- * them is pgswarm.
+ * Whether the image can only be local. In a registry, a name without a namespace denotes an
+ * official Docker image, and pgswarm is not one.
  */
 export const isLocal = (image: string): boolean => !image.includes('/');
 
-/** The command with which a person gets at its registry. */
+/** The command for logging in to the image's registry. */
 export function loginFor(image: string): string {
   const registry = registryOf(image);
   return registry === 'docker.io' ? 'docker login' : `docker login ${registry}`;

@@ -1,7 +1,7 @@
 /**
- * Which image a cluster's servers run. It is part of the cluster's record: another operator, with
- * another image, restarts nobody. A person gives the servers the operator's image, or the window that
- * the spec declares for it.
+ * Determines the image of a cluster's servers. It is stored in the state record, so that upgrading
+ * the operator restarts no servers. They adopt the operator's image on user request or during the
+ * spec's update window.
  */
 import { nextDue } from '../backup/schedule';
 import { type ServiceSeen } from '../observation';
@@ -9,7 +9,7 @@ import { serviceName } from '../names';
 import { type ImageWindow } from '../spec/spec';
 import { type ClusterState } from '../state';
 
-/** What counts unless the spec names an image. */
+/** The image to use unless the spec names one. */
 export function recordedImage(
   state: ClusterState,
   services: readonly ServiceSeen[],
@@ -18,7 +18,10 @@ export function recordedImage(
   return state.image ?? runningImage(state, services) ?? operatorImage;
 }
 
-/** For a record that an earlier version has written: what is there already, the primary's above all. */
+/**
+ * The deployed image, preferably the primary's. Used for state records from older versions, which
+ * have no image.
+ */
 export function runningImage(
   { cluster, primary }: ClusterState,
   services: readonly ServiceSeen[],
@@ -34,11 +37,11 @@ export function imageOf(service: ServiceSeen | undefined): string | null {
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? null;
 }
 
-/** A name that a registry has answered with a digest is still the image that was asked for. */
+/** A name pinned to a digest matches the same name without the digest. */
 export const isSameImage = (a: string, b: string): boolean =>
   a === b || a.startsWith(`${b}@sha256:`) || b.startsWith(`${a}@sha256:`);
 
-/** Whether it has begun, and is not over. */
+/** Whether the update window is open at `now`. */
 export function isInWindow({ schedule, timeZone, forMs }: ImageWindow, now: string): boolean {
   const from = new Date(Date.parse(now) - forMs).toISOString();
   const begun = nextDue({ schedule, timeZone }, from);

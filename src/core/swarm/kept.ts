@@ -1,15 +1,19 @@
 /**
- * What a person has set of a service with `docker service update` stays: limits, labels, variables,
- * mounts, whatever the spec does not name. What the spec names, or has named, is put over it.
+ * Preserves changes made with `docker service update`, such as limits, labels, variables and
+ * mounts. Fields that the spec sets, or previously set, are overwritten or removed.
  */
 import { type ServiceSpecDesired } from '../steps';
 
-/** Fields of the spec that the service has from it: they go when the spec has them no more. */
+/**
+ * Lists the service settings that came from the spec, so that they can be removed when the spec
+ * drops them.
+ */
 export const FROM_SPEC_LABEL = 'dev.pgswarm.from-spec';
 
 /**
- * What only pgswarm sets, in the words of `differences`: where it is left and not wanted, it goes. A
- * server is on the node of its data, whatever else its place must be.
+ * Whether an item, named as in `differences`, is managed only by pgswarm and must be removed if
+ * unwanted. This includes the node ID constraint, because a server must run where its data is,
+ * regardless of other constraints.
  */
 export const isOwn = (item: string): boolean =>
   /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret next$|^constraint node\.id ?==/.test(
@@ -18,7 +22,7 @@ export const isOwn = (item: string): boolean =>
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Lists whose items are known by a key, and what an item is called. */
+/** Lists that are merged by key, with the noun for their items. */
 const ITEMS: Readonly<Record<string, readonly [noun: string, keyOf: (item: unknown) => string]>> = {
   Env: ['env', (item) => String(item).split('=', 1)[0] ?? ''],
   Constraints: ['constraint', String],
@@ -29,10 +33,10 @@ const ITEMS: Readonly<Record<string, readonly [noun: string, keyOf: (item: unkno
   Ulimits: ['ulimit', field('Name')],
 };
 
-/** One value, however many fields it has. */
+/** Fields that are replaced as a whole instead of merged. */
 const WHOLE: ReadonlySet<string> = new Set(['Mode', 'LogDriver']);
 
-/** `ours` over what Docker shows of the service; networks and secrets have their ids in both. */
+/** Merges `ours` into the existing service. Both must refer to networks and secrets by ID. */
 export function keepTheirs(ours: ServiceSpecDesired, seen: unknown): ServiceSpecDesired {
   return over('', ours, withoutFormer(seen as ServiceSpecDesired)) as ServiceSpecDesired;
 }
@@ -59,7 +63,10 @@ function withItems(
   return [...ours, ...kept];
 }
 
-/** Without what the spec has set before: it sets it again, or wants it no more. */
+/**
+ * Removes the settings that came from the previous spec. The merge restores those that are still
+ * declared.
+ */
 function withoutFormer(seen: ServiceSpecDesired): Fields {
   const former = (seen.Labels[FROM_SPEC_LABEL] ?? '').split(' ');
   const { TaskTemplate: template } = seen;
@@ -80,8 +87,9 @@ function withoutFormer(seen: ServiceSpecDesired): Fields {
 }
 
 /**
- * Docker keeps every line that a container has ever written, on the disk of its volumes, unless it is
- * told otherwise. Only for a service that is being written anyhow, and where nobody has chosen.
+ * Enables log rotation unless a log driver is configured. By default, Docker's logs grow without
+ * limit on the same disk as the volumes. Apply this only to a service that is being created or
+ * updated anyway.
  */
 export function withLogRotation(spec: ServiceSpecDesired): ServiceSpecDesired {
   const { TaskTemplate: template } = spec;

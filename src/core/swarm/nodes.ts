@@ -1,13 +1,13 @@
-/** Finds the one Swarm node that a server is tied to, or says why there is not exactly one. */
+/** Resolves a server's node selector to exactly one Swarm node, or explains why it cannot. */
 import { type NodeSeen } from '../observation';
 import { type NodeSelector } from '../spec/spec';
 
 export type NodeResolved = { readonly nodeId: string } | { readonly problem: string };
 
 /**
- * A machine that left the Swarm and joined again has two entries, the old one `down` for ever:
- * among several matches those that are ready win. A single match counts in whatever state it is,
- * because a server belongs to its node while that is down, too.
+ * Ready nodes win among multiple matches, because a machine that rejoined the Swarm leaves an old
+ * entry that is permanently `down`. A single match is accepted in any state, because a server
+ * remains pinned to its node even while the node is down.
  */
 export function resolveNode(selector: NodeSelector, nodes: readonly NodeSeen[]): NodeResolved {
   const matching = nodes.filter((node) => matches(selector, node));
@@ -50,7 +50,7 @@ function kindOf(selector: NodeSelector): SelectorKind {
 
 function matches(selector: NodeSelector, node: NodeSeen): boolean {
   if ('hostname' in selector) return node.hostname === selector.hostname;
-  // `docker node ls` shows ids in full, people copy the beginning.
+  // Accept a prefix, because users often abbreviate the IDs from `docker node ls`.
   if ('id' in selector) return selector.id !== '' && node.id.startsWith(selector.id);
   const labels = Object.entries(selector.labels);
   return labels.length > 0 && labels.every(([name, value]) => node.labels[name] === value);
@@ -71,10 +71,13 @@ function describeNodes(nodes: readonly NodeSeen[]): string {
   return names.toSorted().join(', ');
 }
 
-/** Docker's ids look like no host name that people give. */
+/** Treats a name in Docker's node ID format as an ID, since a host name is unlikely to match it. */
 export const namedNode = (name: string): NodeSelector =>
   /^[a-z0-9]{25}$/.test(name) ? { id: name } : { hostname: name };
 
-/** Under which clients reach what a node publishes. A node without an address of its own says 0.0.0.0. */
+/**
+ * The names that clients can use for a node's published ports. A node with no address of its own
+ * reports 0.0.0.0.
+ */
 export const namesOfNode = ({ hostname, address }: NodeSeen): readonly string[] =>
   [hostname, address].filter((name) => /^[\w.:-]+$/.test(name) && name !== '0.0.0.0');

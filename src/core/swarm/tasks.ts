@@ -4,9 +4,8 @@ import { type SwarmSeen } from '../observation';
 /** Task states that a node reports when the container has ended (Docker API, `TaskState`). */
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected'];
 
-/** By Swarm's word. */
 export const hasEnded = (swarm: SwarmSeen | null, taskId: string | null): boolean =>
   swarm?.tasks.some(({ id, state }) => id === taskId && isEnd(state)) ?? false;
 
-/** Of a task's states. */
+/** Whether a task state means that the container has exited. */
 export const isEnd = (state: string): boolean => ENDED.includes(state);
