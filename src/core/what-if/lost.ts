@@ -1,13 +1,13 @@
-/** What is supposed to be lost, by the names that people use. */
+/** Resolves the user-supplied names of the servers and nodes whose loss is simulated. */
 import { nearest } from '../spec/nearest';
 import { type NodeSeen } from '../observation';
 
 import { type View } from '../situation';
 
 export interface Lost {
-  /** Names of the servers whose containers are gone, with their nodes or alone; sorted. */
+  /** The sorted names of the lost servers, including those on lost nodes. */
   readonly servers: readonly string[];
-  /** Ids of the nodes. */
+  /** The IDs of the lost nodes. */
   readonly nodes: readonly string[];
 }
 
@@ -15,10 +15,10 @@ export type LostNamed =
   | { readonly kind: 'lost'; readonly lost: Lost }
   | { readonly kind: 'problem'; readonly message: string };
 
-/** `node:` and `server:` tell apart what has one name. */
+/** The prefixes `node:` and `server:` disambiguate a shared name. */
 const FORM = /^(?:(node|server):)?(.+)$/;
 
-/** Finds each name among the servers and the nodes; the first that is neither is the problem. */
+/** Resolves each name to a server or node. Fails at the first unknown or ambiguous name. */
 export function findLost(view: View, names: readonly string[]): LostNamed {
   const servers = new Set<string>();
   const nodes = new Set<string>();

@@ -1,9 +1,12 @@
-/** Swarm's managers: without a majority of them its store cannot be written, and nobody is named. */
+/**
+ * Computes the quorum of Swarm managers. Without it, the store is unwritable and no primary can be
+ * appointed.
+ */
 import { type NodeSeen } from '../observation';
 
 export interface Managers {
   readonly all: number;
-  /** Those that are ready and not lost. */
+  /** The number of managers that are ready and not lost. */
   readonly left: number;
   readonly needed: number;
   readonly haveQuorum: boolean;
@@ -16,6 +19,6 @@ export function managersWithout(nodes: readonly NodeSeen[], lost: readonly strin
   return { all: managers.length, left, needed, haveQuorum: left >= needed };
 }
 
-/** For a sentence: `1 of 3 managers is left, and Swarm needs 2`. */
+/** Returns a clause such as `1 of 3 managers is left, and Swarm needs 2`. */
 export const describeManagers = ({ all, left, needed }: Managers): string =>
   `${left} of ${all} manager${all === 1 ? '' : 's'} ${left === 1 ? 'is' : 'are'} left, and Swarm needs ${needed}`;

@@ -1,6 +1,7 @@
 /**
- * A primary that stays, while nobody can renew its lease and too few of its peers can promise to wait: it
- * stops itself, and goes on as soon as another operator leads. Computed from the protocol's times.
+ * Estimates write downtime from the protocol timings when the primary survives, but no operator can
+ * renew its lease and too few peers can promise to wait. The primary then fences itself, and
+ * resumes once another operator leads.
  */
 import { RAFT_ELECTION, TAKE_OVER, type Outage, type Range } from '../spec/expectations';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
@@ -10,21 +11,26 @@ import { type Spec } from '../spec/spec';
 
 const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
 
-/** Without the operators' leader, or without Swarm's, whose followers cannot even take over. */
+/**
+ * The downtime after losing the leading operator or the Swarm leader. Without a Swarm leader, no
+ * other operator can take over.
+ */
 export function pauseWithout(leader: 'operatorLeader' | 'swarmLeader', { failover }: Spec): Outage {
   return leader === 'operatorLeader'
     ? { fault: leader, ...between(stopOf(failover.ttlMs), FOLLOWER_LEADS) }
     : { fault: leader, ...between(STANDS_DOWN, ELECTED) };
 }
 
-/** Moments after the loss, the earliest first. */
+/** The time from the loss to an event, in the best, typical and worst case. */
 interface Moments {
   readonly bestMs: number;
   readonly typicalMs: number;
   readonly worstMs: number;
 }
 
-/** The last heartbeat was answered up to a second before. */
+/**
+ * When the primary stops. Its lease was last renewed up to one heartbeat interval before the loss.
+ */
 function stopOf(ttlMs: number): Moments {
   const { stopAtMs } = leaseTimes(ttlMs);
   return moments(stopAtMs, stopAtMs - HEARTBEAT_MS / 2, stopAtMs - HEARTBEAT_MS);
@@ -36,7 +42,9 @@ const FOLLOWER_LEADS = moments(
   leaseMs + driftMs + lookEveryMs,
 );
 
-/** A leader that cannot renew grants leases until its own is over. */
+/**
+ * A leading operator that cannot renew its own lease keeps granting leases until its own expires.
+ */
 const STANDS_DOWN = moments(leaseMs, leaseMs - renewEveryMs / 2, leaseMs - renewEveryMs);
 const ELECTED = moments(
   RAFT_ELECTION.bestMs,
@@ -48,7 +56,10 @@ function moments(bestMs: number, typicalMs: number, worstMs: number): Moments {
   return { bestMs, typicalMs, worstMs };
 }
 
-/** From the stop until PostgreSQL runs again, which takes as long as a promotion. */
+/**
+ * The time from the stop until PostgreSQL runs again, assuming that startup takes as long as a
+ * promotion.
+ */
 function between(stop: Moments, back: Moments): Range {
   return {
     bestMs: Math.max(0, back.bestMs - stop.bestMs) + TAKE_OVER.bestMs,

@@ -1,6 +1,7 @@
 /**
- * Lets time pass over a cluster that has lost something: the operator's own `decide`, and instances
- * that do what they are told. What is left of the real reports stays as it was seen; only roles move.
+ * Simulates a cluster after a loss, using the operator's real `decide` and instance managers that
+ * follow their assignments. The surviving servers' reports keep their observed values, apart from
+ * role changes.
  */
 import { assignmentFor } from '../assignment';
 import { decide, type Decision } from '../decide';
@@ -17,7 +18,7 @@ import { renderSyncNames } from '../replication/sync';
 import { describe } from '../steps';
 import { type Lost } from './lost';
 
-/** A decision of the operator that would follow. */
+/** A decision that the operator would make. */
 export interface Episode {
   readonly rule: string;
   readonly because: string;
@@ -27,12 +28,15 @@ export interface Episode {
 export interface Walk {
   readonly story: readonly Episode[];
   readonly end: Situation;
-  /** The decision in which it comes to rest. */
+  /** The last decision of the simulation. */
   readonly decision: Decision;
 }
 
 const TICK_MS = 500;
-/** Beyond the lease and the delay: whoever is not replaced by then is not replaced. */
+/**
+ * How long to simulate beyond the lease and failover delay before concluding that no failover
+ * occurs.
+ */
 const PATIENCE_MS = 12_000;
 
 export function walk(situation: Situation, lost: Lost): Walk {
@@ -51,13 +55,15 @@ export function walk(situation: Situation, lost: Lost): Walk {
   }
 }
 
-/** Somebody else is the primary, and nothing is under way any more. */
+/** Whether a change of primary has completed. */
 const isOver = ({ state: before }: Situation, { state }: Situation): boolean =>
   state !== null && state.term !== before?.term && state.change === null;
 
 // ── the loss ─────────────────────────────────────────────────────────────────────────────────
 
-/** Nothing is heard of the lost; the primary had been granted a lease a moment before. */
+/**
+ * Marks the lost servers' reports as stale, and assumes that the primary's lease was just renewed.
+ */
 function withLoss(situation: Situation, lost: Lost): Situation {
   const { observation, nowMs, state, record } = situation;
   const primary = state?.primary ?? '';
@@ -91,7 +97,10 @@ function cutOff(report: Report, primary: string, lost: Lost): Report {
   return { ...report, postgres: { ...postgres, standbys } };
 }
 
-/** Swarm says that a container has ended; of a node that is gone it only says so much. */
+/**
+ * Swarm reports the exit of a lost container. For a lost node, it reports only that the node is
+ * down.
+ */
 function swarmWithout({ observation }: Situation, lost: Lost): Observation['swarm'] {
   const { swarm, reports } = observation;
   if (swarm === null) return null;
@@ -117,7 +126,7 @@ function afterDecision(before: Situation, { steps }: Decision): Situation {
   return { ...after, observation: { ...after.observation, phaseSinceMs: after.nowMs } };
 }
 
-/** Whoever is left has reported again; what it had promised has run on. */
+/** Advances one tick: surviving servers report again, and their promises count down. */
 function later(situation: Situation, lost: Lost): Situation {
   const { observation } = situation;
   const nowMs = situation.nowMs + TICK_MS;
@@ -156,7 +165,7 @@ function afterInstances(situation: Situation, lost: Lost): Situation {
   return { ...situation, observation: { ...observation, reports } };
 }
 
-/** Says that it has obeyed, and takes the role that it was told. */
+/** Updates a report to acknowledge the assignment and reflect the assigned role. */
 function obey(view: View, server: ServerView, report: Report): Report {
   const { task, term, leaderEpoch, rollCall } = assignmentFor(view, server);
   const contract = task.kind === 'primary' ? task.contract : null;

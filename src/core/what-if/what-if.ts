@@ -1,6 +1,6 @@
 /**
- * What would become of a cluster that lost nodes or servers now: by the operator's own rules, from what
- * was seen last. A forecast of decisions, not of hardware: what is left is taken to stay as it is.
+ * Predicts the effect of losing nodes or servers by applying the operator's rules to the latest
+ * observation. The surviving nodes and servers are assumed to remain in their current state.
  */
 import { judgeCandidates, type Judgement } from '../failover/candidates';
 import { outageOf, type Fault, type Outage } from '../spec/expectations';
@@ -16,23 +16,23 @@ import { describeManagers, managersWithout, type Managers } from './managers';
 import { pauseWithout } from './pause';
 import { walk, type Episode, type Walk } from './walk';
 
-/** What is known of the operators beside the cluster's own situation. */
+/** Information about the operators that the cluster's `Situation` does not contain. */
 export interface OperatorsKnown {
-  /** Host name of the node whose operator leads; null: nobody does, or it is not known. */
+  /** The host name of the leading operator's node. Null if there is no leader or it is unknown. */
   readonly leadingNode: string | null;
 }
 
 export type Outcome =
-  /** The primary goes on, and commits do. */
+  /** The primary keeps running and commits succeed. */
   | 'goes-on'
-  /** The primary goes on, and commits wait for a standby. */
+  /** The primary keeps running, but commits wait for a synchronous standby. */
   | 'commits-wait'
-  /** The primary is there, and stops itself: for a while, until another operator leads, */
+  /** The primary survives, but fences itself until another operator leads. */
   | 'pauses'
-  /** or until there are managers again. */
+  /** The primary survives, but fences itself until the managers regain quorum. */
   | 'stops'
   | 'promoted'
-  /** The primary is gone, and nobody takes over. */
+  /** The primary is lost and no standby is promoted. */
   | 'waits';
 
 export interface WhatIf {
@@ -44,11 +44,11 @@ export interface WhatIf {
   readonly because: string;
   /** What the operator would decide, in order. */
   readonly story: readonly Episode[];
-  /** Of those who are left, the best first. */
+  /** The failover candidates, best first. */
   readonly candidates: readonly CandidateJudged[];
-  /** Without writes; null when they are not interrupted, or do not come back by themselves. */
+  /** Write downtime. Null if writes are not interrupted or do not resume automatically. */
   readonly outage: Outage | null;
-  /** null when no primary changes. */
+  /** Null if the primary does not change. */
   readonly loss: LossForetold | null;
   readonly managers: Managers;
   readonly isSwarmLeaderLost: boolean;
@@ -62,12 +62,12 @@ export interface CandidateJudged {
 }
 
 export interface LossForetold {
-  /** Of what is known now. */
+  /** The loss according to the latest observation. */
   readonly knownBytes: number;
   readonly because: string;
 }
 
-/** The cluster's record exists; what it had lost before is lost already. */
+/** Requires an existing state record. `lost` is simulated in addition to any current failures. */
 export function whatIf(
   situation: Situation,
   state: ClusterState,
@@ -108,7 +108,7 @@ function faultOf(
 type Verdict = Pick<WhatIf, 'outcome' | 'successor' | 'because' | 'outage' | 'loss'>;
 const NO_CHANGE = { successor: null, outage: null, loss: null };
 
-// ── the primary is gone ──────────────────────────────────────────────────────────────────────
+// ── the primary is lost ──────────────────────────────────────────────────────────────────────
 
 function succession(
   course: Walk | null,
@@ -155,7 +155,7 @@ function lossOf({ sync }: ClusterState, { state, spec }: View): LossForetold {
   };
 }
 
-/** Who is left is judged as a failover would, were the primary gone at this moment. */
+/** Evaluates the surviving servers as a failover would if the primary failed now. */
 function judgedIn(
   situation: Situation,
   state: ClusterState,
@@ -176,7 +176,10 @@ function judgedIn(
     .toSorted((a, b) => Number(b.isFit) - Number(a.isFit));
 }
 
-/** For whom commits wait in vain then; null when they do not. */
+/**
+ * Describes the synchronous set that commits would block on, or returns null if enough standbys
+ * remain.
+ */
 function awaitedByCommits({ state, servers }: View): string | null {
   const { wanted } = state.sync;
   const standbys = servers.filter(
@@ -186,7 +189,7 @@ function awaitedByCommits({ state, servers }: View): string | null {
   return wanted === null || there.length >= wanted.number ? null : describeSet(wanted);
 }
 
-// ── the primary is left ──────────────────────────────────────────────────────────────────────
+// ── the primary survives ─────────────────────────────────────────────────────────────────────
 
 interface Survivor {
   readonly state: ClusterState;
@@ -212,13 +215,17 @@ function survival(end: View | null, { state, managers, lost, fault }: Survivor):
   return { outcome: 'goes-on', because: `${primary} stays the primary`, ...NO_CHANGE };
 }
 
-/** null when enough of them can still promise, or no promise is needed. */
+/**
+ * Names the lost peers. Returns null if enough peers remain to promise, or no promise is needed.
+ */
 function missingPeers({ contract }: Pick<ClusterState, 'contract'>, lost: Lost): string | null {
   const missing = (contract?.peers ?? []).filter((peer) => lost.servers.includes(peer));
   return missing.length <= skippedBy(contract) ? null : missing.join(' and ');
 }
 
-/** By the promises of its peers, or not at all. */
+/**
+ * Without an operator, a primary that needs a lease can continue only with promises from its peers.
+ */
 function withoutOperator(
   { primary, contract }: ClusterState,
   managers: Managers,
