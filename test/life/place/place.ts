@@ -36,7 +36,7 @@ export const CLUSTER = 'life';
 /** Those that a life may have; each has its ports from the beginning. */
 export const SERVERS = ['pg1', 'pg2', 'pg3', 'pg4'];
 /** A command looks twice a second; here nobody waits for a person's eyes. */
-const HASTE = 5;
+const HASTE = 2;
 
 /** Short enough for a step to wait until expired objects are noticed. */
 const LIST_BUCKET_EVERY_MS = 10_000;
