@@ -226,12 +226,28 @@ describe('a restore from an archive with the beginning of a segment', () => {
     };
     const at = '2026-11-21T07:00:00.000Z';
     const copied = { timeline: 1, lsn: '0/250', at };
-    expect(withSegmentInUse(report, copied)?.points?.latest).to.deep.equal({ lsn: '0/250', at });
-    expect(withSegmentInUse({ ...report, isDisturbed: true }, copied)?.points?.latest.lsn).to.equal(
+    const holding = (...names: readonly string[]): Parameters<typeof withSegmentInUse>[2] => ({
+      segmentBytes: 16 * 1024 ** 2,
+      has: (file) => file.kind === 'segment' && names.includes(file.segment),
+    });
+    const [first, second] = ['000000010000000000000000', '000000010000000000000001'];
+    const endWith = (...names: readonly string[]): string | undefined =>
+      withSegmentInUse(report, { ...copied, lsn: '0/2000250' }, holding(...names))?.points?.latest
+        .lsn;
+    expect([endWith(first), endWith(second), endWith(first, second)]).to.deep.equal([
       '0/200',
-    );
-    expect(withSegmentInUse(report, { ...copied, timeline: 2 })?.points?.latest.lsn).to.equal(
       '0/200',
-    );
+      '0/2000250',
+    ]);
+    expect(withSegmentInUse(report, copied, holding())?.points?.latest).to.deep.equal({
+      lsn: '0/250',
+      at,
+    });
+    expect(
+      withSegmentInUse({ ...report, isDisturbed: true }, copied, holding())?.points?.latest.lsn,
+    ).to.equal('0/200');
+    expect(
+      withSegmentInUse(report, { ...copied, timeline: 2 }, holding())?.points?.latest.lsn,
+    ).to.equal('0/200');
   });
 });

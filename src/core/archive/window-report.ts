@@ -4,7 +4,7 @@ import { type Histories } from '../replication/timelines';
 import { type ArchiveContents } from './backups';
 import { type WalEnd } from './behind';
 import { describeRange, type SegmentRange } from './inventory';
-import { segmentBefore } from './wal-files';
+import { nameOfSegment, segmentAt, segmentBefore, type WalFile } from './wal-files';
 import { windowOf, type RecoveryWindow, type WindowGap } from './window';
 
 export interface WindowReport {
@@ -60,18 +60,30 @@ export function windowReport(
   };
 }
 
+export interface StoredSegments {
+  readonly segmentBytes: number;
+  readonly has: (file: WalFile) => boolean;
+}
+
 /**
- * Extends an undisturbed window to the stored copy of the open segment, which must have no gap
- * before it.
+ * Extends the window to the stored part of the current segment. The report may be older than that segment,
+ * so every segment in between must be in the archive.
  */
 export function withSegmentInUse(
   report: WindowReport | null,
   copied: (WalEnd & { readonly at: string }) | null,
+  { segmentBytes, has }: StoredSegments,
 ): WindowReport | null {
   if (report?.points == null || copied === null || report.isDisturbed) return report;
   const { timeline, lsn, at } = copied;
   const isFurther = compareLsn(lsn, report.points.latest.lsn) > 0;
   if (timeline !== report.timeline || !isFurther) return report;
+  const current = segmentBefore(lsn, segmentBytes);
+  const first = segmentAt(report.points.latest.lsn, segmentBytes);
+  for (let number = first; number < current; number += 1) {
+    const segment = nameOfSegment({ timeline, number }, segmentBytes);
+    if (!has({ kind: 'segment', timeline, segment })) return report;
+  }
   return { ...report, points: { ...report.points, latest: { lsn, at } } };
 }
 

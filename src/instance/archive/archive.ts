@@ -383,7 +383,7 @@ export class Archive implements WalBeside {
 
   report(): ArchiveReport | null {
     if (this.#parts === null) return null;
-    const { archiver, following, database } = this.#parts;
+    const { archiver, following, database, store } = this.#parts;
     const { lastArchived: last, waiting, pausedForMs } = archiver.state;
     const failure = archiver.state.failure ?? following.trouble;
     return {
@@ -392,7 +392,10 @@ export class Archive implements WalBeside {
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#room,
-      window: withSegmentInUse(this.#window, following.copied),
+      window: withSegmentInUse(this.#window, following.copied, {
+        segmentBytes: database.segmentBytes,
+        has: (file) => store.has(file),
+      }),
       behindMs: following.measureLagMs(this.#walEnd()),
     };
   }
