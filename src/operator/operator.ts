@@ -158,8 +158,8 @@ export class Operator {
   }
 
   /** Records why a cluster's file was rejected. A null message clears the error. */
-  refuseSpec(cluster: string | null, message: string | null): void {
-    if (cluster !== null) this.#controllers.get(cluster)?.refuseSpec(message);
+  refuseSpec(cluster: string | null, message: string | null, source: 'git' | 'folder'): void {
+    if (cluster !== null) this.#controllers.get(cluster)?.refuseSpec(message, source);
   }
 
   /** Records a problem with a cluster's Git source, or clears it with null. */
@@ -289,7 +289,8 @@ export class Operator {
       await controller.start();
       this.#ports.log.info('cluster taken', { cluster, leaderEpoch: epoch });
     } catch (error) {
-      this.#controllers.delete(cluster);
+      // Leadership may have been lost and regained meanwhile, with a new controller.
+      if (this.#controllers.get(cluster) === controller) this.#controllers.delete(cluster);
       this.#ports.log.warn('a cluster could not be taken over; it is tried again', {
         cluster,
         message: messageOf(error),

@@ -105,6 +105,22 @@ describe('an operator of many clusters', () => {
     });
   }
 
+  it('keeps reporting a rejected file in the folder after a successful Git poll', async () => {
+    await declare(['orders']);
+    await operator.lead(1, true);
+    await atRest();
+    const specValid = (): unknown =>
+      operator
+        .controller('orders')
+        .status()
+        ?.conditions.find(({ type }) => type === 'SpecValid');
+    operator.refuseSpec('orders', 'invalid port', 'folder');
+    operator.refuseSpec('orders', null, 'git');
+    expect(specValid()).to.include({ status: 'False', message: 'invalid port' });
+    operator.refuseSpec('orders', null, 'folder');
+    expect(specValid()).to.include({ status: 'True' });
+  });
+
   it('calls a cluster unknown only once it has looked', async () => {
     await declare(NAMED);
     const begun = operator.lead(1, true);

@@ -85,6 +85,8 @@ export class ClusterController implements ClusterLoop {
   #isTaken = false;
   #decision: Decision | null = null;
   #troubles: Troubles = NO_TROUBLES;
+  /** Kept by source, so that a successful Git poll does not hide a rejected file in the folder. */
+  readonly #refusals = new Map<string, string>();
   #conditions: readonly TrackedCondition[] = [];
   #trackedAtMs = -Infinity;
 
@@ -249,7 +251,10 @@ export class ClusterController implements ClusterLoop {
   /**
    * Records why a file was rejected, or clears that with null. The last valid spec still applies.
    */
-  refuseSpec(specRefusal: string | null): void {
+  refuseSpec(message: string | null, source: 'git' | 'folder'): void {
+    if (message === null) this.#refusals.delete(source);
+    else this.#refusals.set(source, message);
+    const specRefusal = this.#refusals.size === 0 ? null : [...this.#refusals.values()].join('; ');
     this.#troubles = { ...this.#troubles, specRefusal };
   }
 

@@ -44,12 +44,12 @@ export function watchFolder(
         digest,
         now,
       });
-      operator.refuseSpec(spec.cluster, null);
+      operator.refuseSpec(spec.cluster, null, 'folder');
       log.info('watched file applied', { path, cluster: spec.cluster, outcome, generation });
     },
     refuse: (path, document, message) => {
       log.warn('watched file refused; the last good spec stays in force', { path, message });
-      operator.refuseSpec(nameOf(document), `${path}: ${message}`);
+      operator.refuseSpec(nameOf(document), `${path}: ${message}`, 'folder');
     },
   });
 }

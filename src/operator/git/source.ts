@@ -142,7 +142,7 @@ function showRound({ operator }: SourceSurroundings, round: Round, adopted: Adop
   for (const cluster of names) {
     const own = round.fates.filter((fate) => fate.cluster === cluster);
     const refused = own.find(({ outcome }) => outcome === 'refused');
-    operator.refuseSpec(cluster, refused?.message ?? null);
+    operator.refuseSpec(cluster, refused?.message ?? null, 'git');
     const trouble = own.find((fate) => fate.trouble !== null)?.trouble;
     operator.troubleSource(cluster, trouble ?? adopted.troubles.get(cluster) ?? common);
   }
