@@ -1,4 +1,4 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -20,6 +20,13 @@ describe('a program that is run', () => {
     chmodSync(path, 0o755);
     return name;
   };
+
+  it('is not started after its signal was aborted', async () => {
+    const signal = AbortSignal.abort('cancelled');
+    const running = runProgram(program('marks', 'touch "$0.ran"'), [], { binDirectory, signal });
+    expect(await running.catch((reason: unknown) => reason)).to.equal('cancelled');
+    expect(existsSync(join(binDirectory, 'marks.ran'))).to.equal(false);
+  });
 
   it('is heard line by line, in whatever pieces a line comes', async () => {
     // Each piece is there for long enough to be read alone.

@@ -46,6 +46,7 @@ export async function runProgram(
   programArguments: readonly string[],
   options: ProgramOptions,
 ): Promise<string> {
+  options.signal?.throwIfAborted();
   const path = programPath(options.binDirectory, name);
   const [program, ...rest] = options.isNice === true ? niced(path) : [path];
   const child = spawn(program, [...rest, ...programArguments], {
