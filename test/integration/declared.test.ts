@@ -163,6 +163,20 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     expect(await change(2, false)).to.deep.equal({ problem: null, passwordsChanged: ['clerk'] });
   });
 
+  it('give the second login the REPLICATION attribute only while its role has it', async () => {
+    server.sql('create role feeder login');
+    for (const [attribute, expected] of [
+      ['replication', 't'],
+      ['noreplication', 'f'],
+    ] as const) {
+      server.sql(`alter role feeder ${attribute}`);
+      await ensureLogins(server.address, { feeder: { number: 1, isOverlapping: true } }, () => 'x');
+      expect(server.sql("select rolreplication from pg_roles where rolname = 'feeder_2'")).to.equal(
+        expected,
+      );
+    }
+  });
+
   it('leave a role alone that only has the name of a login', async () => {
     server.sql('create role staff_2 login');
     const logins = { staff: { number: 1, isOverlapping: true } };

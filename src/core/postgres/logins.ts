@@ -110,9 +110,19 @@ function opened(
           settingStatement(name, LOGIN_NUMBER, String(number)),
         ]
       : []),
-    ...(isSecond && seen?.connectionLimit !== base.connectionLimit
-      ? [`alter role ${quotedName(name)} connection limit ${base.connectionLimit}`]
-      : []),
+    ...(isSecond ? changedAttributes(base, seen) : []).map(
+      (attribute) => `alter role ${quotedName(name)} ${attribute}`,
+    ),
+  ];
+}
+
+/** PostgreSQL checks these attributes at login, before the session switches to the base role. */
+function changedAttributes(base: RoleSeen, login: RoleSeen | undefined): readonly string[] {
+  const { connectionLimit, canReplicate = false } = base;
+  const replication = canReplicate ? 'replication' : 'noreplication';
+  return [
+    ...(login?.connectionLimit === connectionLimit ? [] : [`connection limit ${connectionLimit}`]),
+    ...((login?.canReplicate ?? false) === canReplicate ? [] : [replication]),
   ];
 }
 
