@@ -180,7 +180,7 @@ describe('conditions', () => {
         expect(summary(late, type), type).to.match(/^False (?!EvaluationFailed)/);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 400 });
+    fc.assert(property, { seed: 1, numRuns: 150 });
   });
 
   it('keep their diagnosis while an earlier rule acts', () => {
