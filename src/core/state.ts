@@ -3,6 +3,7 @@ import type { ArchivePauses } from './archive/pause';
 import type { LoadResult, LoadTask } from './backup/load';
 import type { BackupResult, BackupTask } from './backup/task';
 import type { Lsn } from './postgres/lsn';
+import type { DrillFinding } from './remote/drill-finding';
 import type { TrialResult, TrialTask } from './restore/trial';
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { Contract, Divergence, SyncSet } from './protocol';
@@ -78,6 +79,8 @@ export interface ClusterState {
   /** The requested or running restore drill or preview. */
   readonly rehearsal: TrialTask | null;
   readonly lastDrill: TrialResult | null;
+  /** From the last conclusive remote drill. Local drills do not replace it. */
+  readonly offSiteFinding?: DrillFinding;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: TrialResult | null;

@@ -60,7 +60,9 @@ function conforms(open: () => ObjectStore): void {
       await Promise.all(names.slice(at, at + 10).map((name) => store.put(name, DATA, signal)));
     }
     const pages = [];
-    for await (const page of store.listPages('many/', signal)) pages.push(page);
+    for await (const page of store.listPages('many/', signal)) {
+      pages.push(page.map(({ name }) => name));
+    }
     expect(pages.length).to.be.above(1);
     expect(pages.flat().toSorted()).to.deep.equal(names.toSorted());
   });

@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createLogger } from 'winston';
-import { type ObjectStore } from '../../src/adapters/remote/object-store';
+import { type ListedObject, type ObjectStore } from '../../src/adapters/remote/object-store';
 import { Remote } from '../../src/adapters/remote/remote';
 import { nameOfSegment, parseWalFile } from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type RemoteReport } from '../../src/core/protocol';
-import { type TimedPosition } from '../../src/core/remote/report';
+import { type DrillSuspects, type TimedPosition } from '../../src/core/remote/report';
 import {
   historyFile,
   parseTimelineHistory,
@@ -67,8 +67,11 @@ export class MemoryObjects implements ObjectStore {
     return names;
   }
 
-  async *listPages(prefix: string): AsyncGenerator<readonly string[]> {
-    yield await this.list(prefix);
+  async *listPages(prefix: string): AsyncGenerator<readonly ListedObject[]> {
+    yield (await this.list(prefix)).map((name) => ({
+      name,
+      bytes: this.objects.get(name)?.length,
+    }));
   }
 
   async get(name: string): Promise<Buffer> {
@@ -107,6 +110,7 @@ export class Uploader {
   });
   readonly backups = new Map<string, { description: Buffer; data: Buffer; sha256: string }>();
   clusterUid = 'first';
+  drill: DrillSuspects | undefined;
   keep: number | null = null;
   primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: Histories = {};
@@ -223,7 +227,7 @@ export class Uploader {
       const { clusterUid, primary, keep } = this;
       this.#copies!.follow({
         spec: { secret: 'keys', volume: 'store' },
-        context: { clusterUid, primary },
+        context: { clusterUid, primary, drill: this.drill },
         guidance: {
           rules: { keep, maxAgeMs: null },
           timeline: primary.timeline,

@@ -2,12 +2,14 @@
 import { expect } from 'chai';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
-import { uploadContext } from '../../src/core/remote/copier';
+import { remoteCopier, uploadContext } from '../../src/core/remote/copier';
 import { newestCovered, withSample } from '../../src/core/remote/positions';
 import { type StoreReport, type TimedPosition } from '../../src/core/remote/report';
 import { offSiteStatus, offSiteTrouble } from '../../src/core/remote/status';
 import { offSiteSummary } from '../../src/core/remote/summary';
+import { NO_TIME, type TrialResult } from '../../src/core/restore/trial';
 import { viewOf, type View } from '../../src/core/situation';
+import { trialEnded } from '../../src/core/transitions/backups';
 import { running, withReport, withSpec } from '../support/world';
 
 describe('the off-site status', () => {
@@ -42,6 +44,77 @@ describe('the off-site status', () => {
     expect(offSiteSummary(offSiteStatus(view).offSite!)).to.equal(
       'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed',
     );
+  });
+
+  describe('after a remote drill', () => {
+    const local = {
+      id: 'd1',
+      server: 'pg1',
+      at: cluster.now,
+      backup: null,
+      restoredTo: null,
+      durations: NO_TIME,
+      problem: null,
+    };
+    const passed = { ...local, isRemote: true } as const;
+    const failed = (reason: string): TrialResult => ({
+      ...passed,
+      problem: { reason, message: 'failed' },
+    });
+    const damage = { parts: ['a/0'], count: 1, message: 'off-site object x is damaged' };
+    const damaged = { ...failed('RestoreIncomplete'), damage };
+    const viewAfter = (results: TrialResult[], checkedDrill: string): View =>
+      viewOf(
+        withReport(cluster, 'pg2', listed({ checkedDrill })),
+        results.reduce(trialEnded, cluster.state!),
+      );
+    const cases: [title: string, results: TrialResult[], checked: string, reason?: string][] = [
+      ['unchecked damage', [damaged, local], 'd0', 'RemoteDamaged'],
+      ['repaired damage', [damaged], 'd1'],
+      [
+        'a truncated list',
+        [{ ...damaged, damage: { ...damage, count: 2 } }],
+        'd1',
+        'RemoteDrillFailed',
+      ],
+      [
+        'an unexplained failure',
+        [failed('UnpackFailed'), local, failed('NoRoom')],
+        'd1',
+        'RemoteDrillFailed',
+      ],
+      ['a later success', [failed('UnpackFailed'), passed], 'd0'],
+      ['a full disk', [failed('NoRoom')], 'd0'],
+    ];
+    for (const [title, results, checked, reason] of cases) {
+      it(`reports ${reason ?? 'no problem'} given ${title}`, () => {
+        const view = viewAfter(results, checked);
+        expect(offSiteTrouble(view)?.reason).to.equal(reason);
+        expect(offSiteStatus(view).offSite?.restorableUntil === null).to.equal(
+          reason !== undefined,
+        );
+      });
+    }
+
+    it('sends the damaged parts to the uploader', () => {
+      expect(uploadContext(viewAfter([damaged], 'd0')).drill).to.deep.equal({
+        id: 'd1',
+        parts: ['a/0'],
+      });
+    });
+  });
+
+  it('moves uploads away from a standby whose archive keeps failing or hangs', () => {
+    const uploaderWith = (forMs: number, behindMs = 0): string | null => {
+      const failure = { reason: 'ArchiveFailed', message: 'denied', file: '', forMs };
+      const idle = { last: null, waiting: 0, pausedLeftMs: null, room: null, window: null };
+      return remoteCopier(viewWith({ archive: { ...idle, failure, behindMs } }));
+    };
+    expect([uploaderWith(1000), uploaderWith(30_000), uploaderWith(0, 60_000)]).to.deep.equal([
+      'pg2',
+      'pg1',
+      'pg1',
+    ]);
   });
 
   const unverified: Record<string, Partial<Report> | null> = {

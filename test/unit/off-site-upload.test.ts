@@ -5,10 +5,11 @@ import { expect } from 'chai';
 import { Remote } from '../../src/adapters/remote/remote';
 import { seal, unseal } from '../../src/adapters/remote/sealing';
 import { messageOf } from '../../src/core/errors';
-import { PART_BYTES } from '../../src/core/remote/parts';
+import { damageReport } from '../../src/core/remote/damage';
+import { parsePart, PART_BYTES } from '../../src/core/remote/parts';
 import { CONCURRENT_PARTS } from '../../src/instance/remote/item-writer';
 import { LongTransfer } from '../../src/instance/remote/pacing';
-import { partsOf } from '../../src/instance/restore/store-reader';
+import { partsOf, StoreReader } from '../../src/instance/restore/store-reader';
 import { BASE, lsnAt, MemoryObjects, Uploader } from '../support/off-site-uploader';
 
 const KEY = randomBytes(32);
@@ -72,6 +73,82 @@ describe('off-site uploads', () => {
   afterEach(() => {
     server.dispose();
     other.dispose();
+  });
+
+  describe('damaged objects', () => {
+    const damage = (pattern: RegExp, change: (bytes: Buffer) => Buffer): string => {
+      const name = store.names(pattern)[0]!;
+      store.objects.set(name, change(store.objects.get(name)!));
+      return name.slice(BASE.length + 1);
+    };
+    const reportByDrill = (name: string): void => {
+      server.drill = { id: 'd1', parts: damageReport(new Map([[name, parsePart(name)!]])).parts };
+    };
+    const changes = {
+      empty: () => Buffer.alloc(0),
+      truncated: (bytes: Buffer) => bytes.subarray(0, -1),
+      overwritten: (bytes: Buffer) => randomBytes(bytes.length),
+    };
+    for (const folder of ['wal/0', 'wal/histories', 'backups', 'about']) {
+      for (const [kind, change] of Object.entries(changes)) {
+        it(`replaces ${kind} objects in ${folder} although deletions are refused`, async () => {
+          const before = await contents(KEY);
+          store.refuse('put');
+          const name = damage(new RegExp(folder), change);
+          if (kind === 'overwritten') reportByDrill(name);
+          const report = await server.untilListed();
+          expect(report.store).to.include({
+            restorableUntil: null,
+            checkedDrill: server.drill?.id,
+          });
+          expect(report.store?.obstacle?.reason).to.equal('RemoteDamaged');
+          expect(report.store?.obstacle?.message).to.include(name);
+          store.refuse('remove');
+          await server.untilCurrent();
+          const remote = new Remote(store, [KEY]);
+          const reader = (
+            await StoreReader.openAll({
+              remote,
+              cluster: 'orders',
+              directory: other.directory,
+              signal,
+            })
+          )[0]!;
+          const { item } = parsePart(name)!;
+          let restored = '';
+          await reader.withRun(item, async (run) => {
+            for await (const bytes of reader.read(item, run)) restored += bytes.toString('latin1');
+          });
+          expect(restored === before[item]).to.equal(true);
+          expect(reader.damagedObjects()).to.deep.equal([]);
+          store.heal();
+          await server.until(() => !store.objects.has(`${BASE}/${name}`));
+        });
+      }
+    }
+
+    it('marks a damaged open segment as replaced only after catching up', async () => {
+      store.refuse('remove');
+      server.commit(lsnAt(2, 6));
+      const name = damage(/open/, changes.empty);
+      await server.until(() => store.names(/open/).length === 2);
+      expect((await server.untilListed()).store?.obstacle?.message).to.include(name);
+      server.append(2, 'two');
+      await server.untilCurrent();
+      expect(store.names(/replaced/).join()).to.include(`-${parsePart(name)!.run}-6/`);
+      store.heal();
+      await server.completeSegment(2);
+      await server.until(() => store.names(/open|replaced/).length === 0);
+    });
+
+    it('checks a finding without waiting for the next listing, and keeps an intact object', async () => {
+      server.start(store, [KEY], HOUR_MS);
+      await server.untilCurrent();
+      reportByDrill(damage(/backups/, (bytes) => bytes));
+      const report = await server.until((each) => each.store?.checkedDrill === 'd1');
+      expect(report.store?.obstacle).to.equal(null);
+      expect([store.count('get', /backups/), store.count('put', /backups/)]).to.deep.equal([1, 1]);
+    });
   });
 
   describe('recovery point', () => {

@@ -216,6 +216,49 @@ describe('reading an off-site store', () => {
     });
   }
 
+  const truncate = async (text: string): Promise<string> => {
+    const name = (await store.list('a/')).find((each) => each.includes(text))!;
+    writeFileSync(join(root, 'store', name), '');
+    return name;
+  };
+
+  for (const text of ['about/', 'backups/', nameOf(1, 3)]) {
+    it(`names an empty object in ${text}`, async () => {
+      const name = await truncate(text);
+      expect((await failureOf(fetch())).message).to.include(name);
+      const listed = [];
+      for await (const page of store.listPages(name)) listed.push(...page);
+      expect(listed).to.deep.equal([{ name, bytes: 0 }]);
+    });
+  }
+
+  it('reports damage to the last segment of a backup, which does not stop the download', async () => {
+    const name = await truncate(nameOf(1, 2));
+    const { damaged } = await fetchArchive(
+      restoreOrder({ remote: true, from: 'a', target: { latest: true } }),
+      {
+        remote: new Remote(store, [KEY]),
+        directory: join(root, 'fetched'),
+        signal,
+        onProgress: () => undefined,
+        log: createLogger({ silent: true }),
+      },
+    );
+    expect([...damaged.keys()]).to.deep.equal([name]);
+  });
+
+  it('ignores a damaged open run only if its replacement is long enough', async () => {
+    await open(1, 4);
+    const name = await truncate('open/');
+    await open(1, 4, { run: 'b' });
+    const mark = (bytes: number) =>
+      put(`replaced/${nameOf(1, 4)}-${'a'.repeat(16)}-${bytes}`, Buffer.alloc(0), { parts: 1 });
+    await mark(0x301);
+    expect((await failureOf(fetch())).message).to.include(name);
+    await mark(0x300);
+    expect(await fetch()).to.equal('b2 to 0/4000300 on 1');
+  });
+
   it('refuses a folder to which two clusters wrote', async () => {
     await segment(1, 3, { content: 'other' });
     expect((await failureOf(fetch())).message).to.include(`versions of ${nameOf(1, 3)}`);
@@ -275,6 +318,15 @@ describe('reading an off-site store', () => {
       expect(code).to.equal(1);
       expect(problem).to.include(nameOf(1, 4));
       expect(databases[0]?.reaches).to.deep.equal({ timeline: 1, lsn: '0/4000000', backup: 'b2' });
+    });
+
+    it('finds a segment that was uploaded empty with --verify', async () => {
+      await put(`wal/${nameOf(1, 4).slice(0, 16)}/${nameOf(1, 4)}-${hash('')}`, Buffer.alloc(0), {
+        parts: 1,
+      });
+      const { code, text } = await list('--verify');
+      expect(code).to.equal(1);
+      expect(text).to.include(nameOf(1, 4));
     });
 
     it('rejects two locations', async () => {

@@ -15,7 +15,7 @@ import { dirname, join } from 'node:path';
 import { messageOf, OperatingError } from '../../core/errors';
 import { ifMissing } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
-import { collectPages, type ObjectStore } from './object-store';
+import { collectPages, type ListedObject, type ObjectStore } from './object-store';
 
 const TEMPORARY = /\.new-[0-9a-f-]+$/;
 /** A temporary file of this age was left by a crash. */
@@ -38,7 +38,7 @@ export class FolderStore implements ObjectStore {
     return await collectPages(this.listPages(prefix, signal));
   }
 
-  async *listPages(prefix: string, signal?: AbortSignal): AsyncGenerator<readonly string[]> {
+  async *listPages(prefix: string, signal?: AbortSignal): AsyncGenerator<readonly ListedObject[]> {
     const pending = [prefix.slice(0, Math.max(0, prefix.lastIndexOf('/')))];
     while (pending.length > 0) {
       yield await this.#run(`list "${prefix}"`, signal, async () => {
@@ -86,13 +86,16 @@ export class FolderStore implements ObjectStore {
   }
 
   /** Visits entries of the `pending` stack and pushes the children of each directory onto it. */
-  async #nextPage(pending: string[], prefix: string): Promise<string[]> {
-    const page: string[] = [];
+  async #nextPage(pending: string[], prefix: string): Promise<ListedObject[]> {
+    const page: ListedObject[] = [];
     const visit = async (name: string): Promise<void> => {
       const children = await childrenOf(this.#path(name));
       if (children === null) {
         if (TEMPORARY.test(name)) this.#temporaryFiles.add(name);
-        else if (name.startsWith(prefix)) page.push(name);
+        else if (name.startsWith(prefix)) {
+          const file = await stat(this.#path(name)).catch(ifMissing(null));
+          if (file !== null) page.push({ name, bytes: file.size });
+        }
         return;
       }
       for (const child of children) {

@@ -1,9 +1,15 @@
+export interface ListedObject {
+  readonly name: string;
+  /** Undefined if the store does not report it. */
+  readonly bytes: number | undefined;
+}
+
 /** Off-site storage. Every method throws an OperatingError on failure, or the signal's reason. */
 export interface ObjectStore {
   /** All names with this prefix, in any order. A listing is complete or it fails. */
   list(prefix: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Like `list`, in pages of bounded size. A page may be empty even if more pages follow. */
-  listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly string[]>;
+  listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>;
   /** Fails with `RemoteGone` only if the store is available and the object does not exist. */
   get(name: string, signal: AbortSignal): Promise<Buffer>;
   /** Returns when the object is durable. An existing object is left unchanged. */
@@ -12,8 +18,10 @@ export interface ObjectStore {
   remove(name: string, signal: AbortSignal): Promise<void>;
 }
 
-export async function collectPages(pages: AsyncIterable<readonly string[]>): Promise<string[]> {
+export async function collectPages(
+  pages: AsyncIterable<readonly ListedObject[]>,
+): Promise<string[]> {
   const all: (readonly string[])[] = [];
-  for await (const page of pages) all.push(page);
+  for await (const page of pages) all.push(page.map(({ name }) => name));
   return all.flat();
 }

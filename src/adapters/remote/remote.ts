@@ -4,14 +4,22 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, OperatingError } from '../../core/errors';
 import { REMOTE_SECRET_FILE } from '../../core/names';
-import { itemsOf, parsePart, renderPart, type Items, type Part } from '../../core/remote/parts';
+import { isMarker } from '../../core/remote/items';
+import {
+  itemsOf,
+  parsePart,
+  renderPart,
+  type Items,
+  type ListedPart,
+  type Part,
+} from '../../core/remote/parts';
 import { parseRemoteSecret } from '../../core/remote/secret';
 import { type RemoteSpec } from '../../core/remote/spec';
 import { type KeyState } from '../../core/remote/store-index';
 import { FolderStore } from './folder-store';
 import { type ObjectStore } from './object-store';
 import { S3Store } from './s3-store';
-import { keyId, keyIdOfSealed, seal, unseal } from './sealing';
+import { keyId, keyIdOfSealed, seal, SEAL_OVERHEAD_BYTES, unseal } from './sealing';
 
 export interface RemotePlace {
   readonly spec: RemoteSpec;
@@ -58,9 +66,17 @@ export class Remote {
   }
 
   /** Lists the parts whose names below `base` start with `prefix`, page by page. */
-  async *parts(base: string, prefix: string, signal: AbortSignal): AsyncGenerator<readonly Part[]> {
-    for await (const names of this.#store.listPages(`${base}/${prefix}`, signal)) {
-      yield names.flatMap((name) => parsePart(name.slice(base.length + 1)) ?? []);
+  async *parts(
+    base: string,
+    prefix: string,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly ListedPart[]> {
+    for await (const objects of this.#store.listPages(`${base}/${prefix}`, signal)) {
+      yield objects.flatMap(({ name, bytes }) => {
+        const part = parsePart(name.slice(base.length + 1));
+        if (part === null) return [];
+        return bytes === undefined ? part : { ...part, bytes: bytes - SEAL_OVERHEAD_BYTES };
+      });
     }
   }
 
@@ -94,7 +110,10 @@ export class Remote {
 
   async getPart(base: string, part: Part, signal: AbortSignal): Promise<Buffer> {
     const name = `${base}/${renderPart(part)}`;
-    return unseal(this.#keys, name, await this.#store.get(name, signal));
+    const content = unseal(this.#keys, name, await this.#store.get(name, signal));
+    if (content.length > 0 || isMarker(part.item)) return content;
+    const message = `could not use off-site object ${name}: its content is empty`;
+    throw new OperatingError('refused', 'RemoteDamaged', message);
   }
 }
 

@@ -5,7 +5,7 @@ import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { OperatingError } from '../../core/errors';
 import { type RemoteKeys } from '../../core/remote/secret';
 import { s3Endpoint, type S3Place } from '../../core/remote/spec';
-import { collectPages, type ObjectStore } from './object-store';
+import { collectPages, type ListedObject, type ObjectStore } from './object-store';
 import {
   InvalidResponseError,
   isRetryable,
@@ -38,7 +38,7 @@ interface Cursor {
 }
 
 interface Page {
-  readonly names: readonly string[];
+  readonly objects: readonly ListedObject[];
   readonly next: Cursor | null;
 }
 
@@ -66,12 +66,12 @@ export class S3Store implements ObjectStore {
     return await collectPages(this.listPages(prefix, signal));
   }
 
-  async *listPages(prefix: string, signal: AbortSignal): AsyncGenerator<readonly string[]> {
+  async *listPages(prefix: string, signal: AbortSignal): AsyncGenerator<readonly ListedObject[]> {
     const query = { Bucket: this.#place.bucket, Prefix: this.#prefix + prefix, MaxKeys: PAGE_SIZE };
     const visited = new Set<string>();
     let cursor: Cursor | null = {};
     while (cursor !== null) {
-      const { names, next }: Page = await this.#request(`list "${prefix}"`, signal, async () => {
+      const { objects, next }: Page = await this.#request(`list "${prefix}"`, signal, async () => {
         const page = await this.#client.listObjectsV2(
           { ...query, ...cursor },
           { abortSignal: signal },
@@ -81,11 +81,14 @@ export class S3Store implements ObjectStore {
           throw new InvalidResponseError('the listing contains keys outside the requested prefix');
         }
         return {
-          names: keys.map((key) => detach(key.slice(this.#prefix.length))),
+          objects: keys.map((key, at) => ({
+            name: detach(key.slice(this.#prefix.length)),
+            bytes: page.Contents?.[at]?.Size,
+          })),
           next: nextCursor(page, visited),
         };
       });
-      yield names;
+      yield objects;
       cursor = next;
     }
   }

@@ -10,6 +10,7 @@ const KEY_ID_BYTES = 8;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const HEAD_BYTES = MARK.length + KEY_ID_BYTES + NONCE_BYTES;
+export const SEAL_OVERHEAD_BYTES = HEAD_BYTES + TAG_BYTES;
 const ALGORITHM = 'aes-256-gcm';
 
 const idOf = (key: Buffer): Buffer =>

@@ -54,11 +54,16 @@ export async function run(
     },
   });
   const result = await untilEnded(ports, before, request, wait);
+  return printResult(ports, result, isRemote);
+}
+
+function printResult(ports: CliPorts, result: TrialResult, isRemote: boolean): ExitCode {
   const { problem, server: on } = result;
   if (problem !== null) throw refusal(problem.reason, `Restore test on ${on}: ${problem.message}`);
   ports.output.print(
     `The data can be had back${isRemote ? ' from off site' : ''}: restored on ${on} ${outcomeText(result)}.`,
   );
+  if (result.damage !== undefined) ports.output.print(`Warning: ${result.damage.message}.`);
   return DONE;
 }
 

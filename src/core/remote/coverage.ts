@@ -5,9 +5,12 @@ import { nameOfSegment, parseSegment, segmentAt, segmentStart } from '../archive
 import { belongs } from '../archive/way';
 import { compareLsn, formatLsn, furthestLsn, lsnBytes, type Lsn } from '../postgres/lsn';
 import { historyFile, lineageOf, type Histories, type Lineage } from '../replication/timelines';
+import { describeDamage } from './damage';
 import { BACKUPS, OPEN } from './items';
+import { renderPart } from './parts';
+import { isReplaced } from './replacements';
 import { type RestoreObstacle } from './report';
-import { type Run, type StoreIndex } from './store-index';
+import { partOf, type Run, type StoreIndex } from './store-index';
 
 export interface StoreContents {
   readonly index: StoreIndex;
@@ -29,6 +32,32 @@ const blocked = (reason: RestoreObstacle['reason'], message: string): Coverage =
 });
 
 export function coverageOf(store: StoreContents, timeline: number, histories: Histories): Coverage {
+  const coverage = intactCoverage(store, timeline, histories);
+  const { obstacle } = coverage;
+  if (obstacle === null || ['NotVerified', 'HistoryConflict'].includes(obstacle.reason)) {
+    return coverage;
+  }
+  const damaged = damagedObjects(store);
+  if (damaged.length === 0) return coverage;
+  return blocked('RemoteDamaged', `${describeDamage(damaged)} (${obstacle.message})`);
+}
+
+/** The names of the damaged objects that have no intact replacement. */
+export function damagedObjects(store: StoreContents): readonly string[] {
+  const { index } = store;
+  return [
+    ...[...index.unreadable].flatMap((entry) => index.runs(entry)),
+    ...[...index.open].flatMap((entry) => damagedOpenRuns(store, entry)),
+  ].flatMap((run) => (run.damagedPart === null ? [] : renderPart(partOf(run, run.damagedPart))));
+}
+
+function damagedOpenRuns({ index, openBytes }: StoreContents, entry: string): readonly Run[] {
+  const runs = index.open.has(entry) ? index.runs(entry) : [];
+  const bytes = Math.max(0, ...runs.map(openBytes));
+  return runs.filter((run) => run.damagedPart !== null && !isReplaced(run, bytes, index.metadata));
+}
+
+function intactCoverage(store: StoreContents, timeline: number, histories: Histories): Coverage {
   const { index, segmentBytes, backups } = store;
   if (backups.length === 0) {
     const unreadable = index.idsIn(BACKUPS).findLast((id) => index.unreadable.has(BACKUPS + id));
@@ -78,7 +107,7 @@ function withOpenSegment(store: StoreContents, lineage: Lineage, endLsn: Lsn): C
   const openLsn = formatLsn(lsnBytes(segmentStart(next, segmentBytes)) + BigInt(bytes));
   const lsn = furthestLsn([endLsn, openLsn]) ?? endLsn;
   const name = nameOfSegment({ timeline: lineage.timeline, number: next }, segmentBytes);
-  if (isDamaged(index, name)) {
+  if (isDamaged(index, name) || damagedOpenRuns(store, OPEN + name).length > 0) {
     return blocked('WalMissing', `segment ${name} is incomplete or unreadable`);
   }
   return hasLaterWal(store, lineage, lsn)

@@ -11,6 +11,11 @@ export const OPEN = 'open/';
 export const BACKUPS = 'backups/';
 export const ABOUT = 'about/';
 export const OWNER = 'owner/';
+export const REPLACED = 'replaced/';
+
+/** Only the name of a marker matters, so it needs no key and cannot be damaged. */
+export const isMarker = (item: string): boolean =>
+  item.startsWith(OWNER) || item.startsWith(REPLACED);
 
 export const walItem = (stored: StoredFile): string =>
   `${WAL}${folderOf(stored.file)}/${renderStoredFile(stored)}`;

@@ -4,6 +4,7 @@ import { belongs } from '../archive/way';
 import { compareLsn } from '../postgres/lsn';
 import { type Coverage, type StoreContents } from './coverage';
 import { ABOUT, BACKUPS, OPEN } from './items';
+import { parseReplacement } from './replacements';
 import { hashOf, isComplete, type Run, type StoreIndex } from './store-index';
 
 export interface Obsolete {
@@ -14,14 +15,14 @@ export interface Obsolete {
 
 const NONE: Obsolete = { runs: [] };
 
-/** Incomplete runs and runs under an old key, once the same content exists under the current key. */
+/** Incomplete, damaged and old-key runs, once the same content exists under the current key. */
 export function replacedRuns(index: StoreIndex, entry: string): Obsolete {
   const replacement = index.readable(entry);
   if (replacement?.key !== 'current') return NONE;
   const runs = index
     .runs(entry)
     .filter((run) => hashOf(run) === hashOf(replacement))
-    .filter((run) => !isComplete(run) || run.key === 'old');
+    .filter((run) => !isComplete(run) || run.key === 'old' || run.damagedPart !== null);
   return { runs, replacement };
 }
 
@@ -60,4 +61,13 @@ export function abandonedBackups(
     .filter((id) => backups.some((backup) => backup.parent === null && backup.id > id))
     .flatMap((id) => [...index.runs(BACKUPS + id), ...index.runs(ABOUT + id)]);
   return { runs };
+}
+
+/** Markers whose damaged run has been deleted. */
+export function unusedMarkers(index: StoreIndex): Obsolete {
+  const unused = [...index.metadata].filter((entry) => {
+    const run = parseReplacement(entry);
+    return run !== null && index.find(run.item, run.id) === undefined;
+  });
+  return { runs: unused.flatMap((entry) => index.runs(entry)) };
 }

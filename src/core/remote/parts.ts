@@ -5,6 +5,7 @@
  *     <cluster>/<system identifier>/backups/<id>/<run>/000000 … 000017.end
  *     <cluster>/<system identifier>/about/<id>/<run>/000000.end
  *     <cluster>/<system identifier>/owner/<cluster uid>/<run>/000000.end
+ *     <cluster>/<system identifier>/replaced/<segment>-<damaged run>-<bytes>/<run>/000000.end
  *
  * `backups` holds a tar archive of each backup's folder, and `about` its `backup.json`. A run is one upload of an
  * item. It is complete when its final part and all earlier parts exist. Since 0.3.0, the first half of a run id
@@ -18,6 +19,11 @@ export interface Part {
   readonly run: string;
   readonly index: number;
   readonly isLast: boolean;
+}
+
+export interface ListedPart extends Part {
+  /** The object's size minus the encryption overhead; undefined if the store does not report it. */
+  readonly bytes?: number | undefined;
 }
 
 /** What is there of an item. */

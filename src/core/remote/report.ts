@@ -8,12 +8,19 @@ export interface TimedPosition {
   readonly at: string;
 }
 
+/** The parts that the last remote drill found damaged, as returned by `partId`. */
+export interface DrillSuspects {
+  readonly id: string;
+  readonly parts: readonly string[];
+}
+
 /** Sent to the uploader with every heartbeat answer. */
 export interface UploadContext {
   /** Distinguishes this cluster from earlier clusters with the same name. */
   readonly clusterUid: string;
   /** Null if the operator has no recent report from a primary. */
   readonly primary: TimedPosition | null;
+  readonly drill?: DrillSuspects | undefined;
 }
 
 /** Why the store alone cannot restore the latest state of the cluster. */
@@ -24,6 +31,7 @@ export interface RestoreObstacle {
     | 'HistoryConflict'
     | 'WalMissing'
     | 'NotVerified'
+    | 'RemoteDamaged'
     | 'RemoteKeyMissing';
   readonly message: string;
 }
@@ -39,4 +47,6 @@ export interface StoreReport {
   /** Files and backups that only an old key decrypts; null if the secret has a single key. */
   readonly oldKeyItems: number | null;
   readonly warnings: readonly string[];
+  /** The id of the remote drill whose finding this report accounts for. */
+  readonly checkedDrill?: string | undefined;
 }

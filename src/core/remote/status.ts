@@ -4,6 +4,7 @@ import { formatDuration } from '../spec/quantities';
 import { type ServerView, type View } from '../situation';
 import { isDrifted } from '../swarm/drift';
 import { remoteCopier } from './copier';
+import { standingFinding } from './drill-finding';
 import { type StoreReport } from './report';
 
 /** The optional fields are absent if the operator is older than 0.3.0. */
@@ -73,7 +74,8 @@ function contentsOf(
   const ageMs = store.listingAgeMs + view.nowMs - (lastSeenMs ?? view.nowMs);
   const listedAt = new Date(Date.parse(view.situation.now) - ageMs).toISOString();
   if (isStale(store)) return { waiting, behindMs, listedAt };
-  const { restorableUntil, oldKeyItems, warnings } = store;
+  const { oldKeyItems, warnings } = store;
+  const restorableUntil = drillTrouble(view) === null ? store.restorableUntil : null;
   // A server that still runs with the previous secret may take over and use the old key again.
   const isUpdating = (): boolean => view.servers.some((server) => isDrifted(server, view));
   const oldKeysNeeded = oldKeyItems === null ? null : oldKeyItems > 0 || isUpdating();
@@ -83,6 +85,15 @@ function contentsOf(
 /** Null if the copy is known to be restorable and current, or if there is nothing to copy. */
 export function offSiteTrouble(view: View): OffSiteTrouble | null {
   if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
+  return drillTrouble(view) ?? uploaderTrouble(view);
+}
+
+function drillTrouble(view: View): OffSiteTrouble | null {
+  const store = uploaderOf(view)?.report?.remote?.store;
+  return standingFinding(view.state.offSiteFinding, store, view.spec.cluster);
+}
+
+function uploaderTrouble(view: View): OffSiteTrouble | null {
   const uploader = uploaderOf(view);
   if (uploader?.report == null) {
     return unknown('UploaderSilent', 'the server that uploads the off-site copy is not reporting');

@@ -4,8 +4,8 @@
  */
 import { contains, merge, subtract, type Inventory } from '../archive/inventory';
 import { parseSegment } from '../archive/wal-files';
-import { ABOUT, BACKUPS, entryOf, OPEN, OWNER, storedFileOf } from './items';
-import { type Part } from './parts';
+import { ABOUT, BACKUPS, entryOf, isMarker, OPEN, storedFileOf } from './items';
+import { type ListedPart, type Part } from './parts';
 
 /** Whether the first key of the secret, another of its keys, or none of them decrypts a run. */
 export type KeyState = 'current' | 'old' | 'unreadable';
@@ -22,6 +22,16 @@ export interface Run {
   scattered: Set<number> | null;
   /** The index of the final part, if it has been seen. */
   last: number | null;
+  /** The size of the final part's content, if known. */
+  finalBytes: number | null;
+  /** The index of a part that is known to be damaged. */
+  damagedPart: number | null;
+}
+
+export function markDamaged(run: Run | undefined, index: number): void {
+  if (run === undefined) return;
+  run.key = 'unreadable';
+  run.damagedPart = index;
 }
 
 export const isComplete = ({ parts, last }: Run): boolean => last !== null && parts > last;
@@ -53,7 +63,7 @@ export class StoreIndex {
   revision = 0;
   /** Segments that are complete, readable and stored in one version only. */
   inventory: Inventory = [];
-  /** Entries for backups, descriptions, owners and history files. */
+  /** Entries for backups, descriptions, markers and history files. */
   readonly metadata = new Set<string>();
   /** Entries for open segments whose complete segment is not stored. */
   readonly open = new Set<string>();
@@ -99,14 +109,23 @@ export class StoreIndex {
   }
 
   /** The caller must call `summarize` afterwards. */
-  add({ item, run: id, index, isLast }: Part, key: KeyState | null): void {
+  add({ item, run: id, index, isLast, bytes }: ListedPart, key: KeyState | null): void {
     let run = this.find(item, id);
     if (run === undefined) {
-      run = { item, id, key, parts: 0, scattered: null, last: null };
+      run = {
+        item,
+        id,
+        key,
+        parts: 0,
+        scattered: null,
+        last: null,
+        finalBytes: null,
+        damagedPart: null,
+      };
       const entry = entryOf(item);
       this.#entries.set(entry, this.runs(entry).concat(run));
     }
-    if (isLast) run.last = index;
+    if (isLast) [run.last, run.finalBytes] = [index, bytes ?? null];
     if (index > run.parts) (run.scattered ??= new Set()).add(index);
     else if (index === run.parts) run.parts += 1;
     while (run.scattered?.delete(run.parts) === true) run.parts += 1;
@@ -141,8 +160,7 @@ export class StoreIndex {
       return;
     }
     mark(this.metadata, isMetadata(entry));
-    // Only the name of an owner marker matters, so it needs no key.
-    if (entry.startsWith(OWNER)) return;
+    if (isMarker(entry)) return;
     const readable = this.readable(entry);
     mark(this.redundant, runs.length > 1);
     mark(this.oldKey, readable?.key === 'old');
@@ -162,4 +180,6 @@ export class StoreIndex {
 }
 
 const isMetadata = (entry: string): boolean =>
-  entry.endsWith('.history') || [BACKUPS, ABOUT, OWNER].some((each) => entry.startsWith(each));
+  entry.endsWith('.history') ||
+  isMarker(entry) ||
+  [BACKUPS, ABOUT].some((each) => entry.startsWith(each));

@@ -4,6 +4,7 @@
  * the copy for inspection. A cluster runs one at a time, and the task survives a change of leading
  * operator.
  */
+import { type DamageReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
 import { type RecoveryProblem, type RestoredTo } from './recovery';
 import { describeTarget, type RestoreTarget } from './target';
@@ -72,6 +73,8 @@ export interface TrialOutcome {
   readonly durations: RestoreDurations;
   /** Null if the data is recoverable. */
   readonly problem: RecoveryProblem | null;
+  /** A remote drill can succeed despite damage, for example by using an older backup. */
+  readonly damage?: DamageReport;
 }
 
 /** A phase that was not reached has a duration of 0. */

@@ -1,4 +1,5 @@
 /** State transitions for backups, dump loads, schedules, restore drills and previews. */
+import { findingAfter } from '../remote/drill-finding';
 import { type LoadRequest, type LoadResult, type LoadTask } from '../backup/load';
 import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
 import { type TrialRequest, type TrialResult, type TrialTask } from '../restore/trial';
@@ -74,7 +75,8 @@ export function trialBegun(
 export function trialEnded(state: ClusterState, result: TrialResult): ClusterState {
   const isDrill = state.rehearsal?.request.kind === 'drill';
   const last = isDrill ? { lastDrill: result } : { lastPreview: result };
-  return { ...state, rehearsal: null, ...last };
+  const offSiteFinding = findingAfter(state.offSiteFinding, result);
+  return { ...state, rehearsal: null, ...last, ...(offSiteFinding && { offSiteFinding }) };
 }
 
 /** Cancels the drill or preview without recording a result. */

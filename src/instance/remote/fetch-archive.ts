@@ -6,7 +6,8 @@ import { type Log } from '../../adapters/log';
 import { type Remote } from '../../adapters/remote/remote';
 import { messageOf, OperatingError } from '../../core/errors';
 import { chooseDatabase, planDownload, type DownloadPlan } from '../../core/remote/choose';
-import { PART_BYTES } from '../../core/remote/parts';
+import { describeDamage } from '../../core/remote/damage';
+import { PART_BYTES, type Part } from '../../core/remote/parts';
 import { skippedItems } from '../../core/remote/stored-database';
 import { type RestoreOrder } from '../../core/restore/bootstrap';
 import { download, keepOnly, startedBackups, type DownloadOptions } from '../restore/download';
@@ -20,10 +21,13 @@ export interface Fetching {
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
   readonly log: Pick<Log, 'warn'>;
+  /** Receives the damaged objects by name, whether or not the download succeeds. */
+  readonly damaged?: Map<string, Part>;
 }
 
 export interface Fetched extends Pick<DownloadPlan, 'end' | 'histories'> {
   readonly systemIdentifier: string;
+  readonly damaged: ReadonlyMap<string, Part>;
 }
 
 /** A running cluster deletes objects between a listing and their download. */
@@ -66,11 +70,39 @@ async function fetchWithRetries(order: RestoreOrder, fetching: Fetching): Promis
 
 async function fetchOnce(
   order: RestoreOrder,
-  { remote, directory, signal, log }: Fetching,
+  fetching: Fetching,
   onProgress: DownloadOptions['onProgress'],
 ): Promise<Fetched> {
+  const { remote, directory, signal, damaged = new Map<string, Part>() } = fetching;
   const cluster = order.remoteOf ?? '';
   const readers = await StoreReader.openAll({ remote, cluster, directory, signal });
+  const collect = (): void => {
+    for (const [name, part] of readers.flatMap((each) => each.damagedObjects())) {
+      damaged.set(name, part);
+    }
+  };
+  try {
+    return { ...(await fetchFrom(readers, order, fetching, onProgress).finally(collect)), damaged };
+  } catch (error) {
+    throw withDamage(error, damaged);
+  }
+}
+
+/** Adds the damaged objects to an error that names none of them. */
+export function withDamage(error: unknown, damaged: ReadonlyMap<string, Part>): unknown {
+  const names = [...damaged.keys()];
+  if (!(error instanceof OperatingError) || names.length === 0) return error;
+  if (names.some((name) => error.message.includes(name))) return error;
+  const message = `${describeDamage(names)}; ${error.message}`;
+  return new OperatingError(error.kind, error.code, message, error);
+}
+
+async function fetchFrom(
+  readers: readonly StoreReader[],
+  order: RestoreOrder,
+  { directory, signal, log }: Fetching,
+  onProgress: DownloadOptions['onProgress'],
+): Promise<Omit<Fetched, 'damaged'>> {
   const reader = chooseDatabase(order.backup, readers);
   if ('because' in reader) throw refused(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;

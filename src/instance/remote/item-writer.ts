@@ -60,7 +60,7 @@ export class ItemWriter {
   #runFor(item: string): string {
     const { index, remote } = this.#location;
     const [longest] = (item.startsWith(BACKUPS) ? index.runs(item) : [])
-      .filter((run) => !isComplete(run) && !this.#rejected.has(run.id))
+      .filter((run) => !isComplete(run) && run.damagedPart === null && !this.#rejected.has(run.id))
       .filter((run) => remote.keyOfRun(run.id) === 'current')
       .toSorted((a, b) => b.parts - a.parts);
     return longest?.id ?? remote.newRun();

@@ -2,7 +2,7 @@
  * Determines the key of runs whose id does not name a key in the secret. These were written by
  * 0.2.0, or with a key that has since been removed.
  */
-import { OPEN, OWNER } from '../../core/remote/items';
+import { isMarker, OPEN } from '../../core/remote/items';
 import { type Part } from '../../core/remote/parts';
 import {
   isComplete,
@@ -22,7 +22,7 @@ const GROUP_NAME_LENGTH = 15;
 export async function probeKeys(index: StoreIndex, probe: Probe, work: WorkerRun): Promise<void> {
   const groups = new Map<string, Run[]>();
   await forEachPaced(index.entries(), work, (entry) => {
-    if (entry.startsWith(OPEN) || entry.startsWith(OWNER)) return;
+    if (entry.startsWith(OPEN) || isMarker(entry)) return;
     for (const run of index.runs(entry)) {
       if (run.key !== null || !isComplete(run)) continue;
       const isSampled = /^[0-9A-F]{24}$/.test(entry);

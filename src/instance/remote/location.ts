@@ -3,9 +3,12 @@ import { text } from 'node:stream/consumers';
 import { type Remote } from '../../adapters/remote/remote';
 import { type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
+import { hasWrongSize } from '../../core/remote/damage';
 import { ABOUT, BACKUPS, entryOf } from '../../core/remote/items';
 import { type Part } from '../../core/remote/parts';
+import { type DrillSuspects } from '../../core/remote/report';
 import {
+  markDamaged,
   partOf,
   partsOf,
   StoreIndex,
@@ -13,7 +16,8 @@ import {
   type Run,
 } from '../../core/remote/store-index';
 import { type WorkerRun } from '../workers/worker';
-import { isUnreadable } from './failures';
+import { DamageCheck } from './damage-check';
+import { hasCode, isUnreadable } from './failures';
 import { probeKeys } from './key-probe';
 import { forEachPaced, type TransferRun } from './pacing';
 
@@ -31,6 +35,8 @@ export interface Listing {
   readonly startedAtMs: number;
   readonly durationMs: number;
   readonly objects: number;
+  /** The id of the remote drill whose finding has been checked. */
+  readonly checkedDrill: string | undefined;
 }
 
 export class Location {
@@ -73,9 +79,10 @@ export class Location {
     );
   }
 
-  async list(work: WorkerRun): Promise<void> {
+  async list(work: WorkerRun, drill?: DrillSuspects): Promise<void> {
     const startedAtMs = performance.now();
     const index = new StoreIndex(this.segmentBytes);
+    const check = new DamageCheck(drill?.id === this.#listing?.checkedDrill ? undefined : drill);
     let objects = 0;
     this.#journal = [];
     try {
@@ -84,9 +91,15 @@ export class Location {
         objects += parts.length;
         await forEachPaced(parts, work, (part) => {
           const known = this.#index.find(part.item, part.run);
-          index.add(part, known?.key ?? this.remote.keyOfRun(part.run));
+          const key = known?.damagedPart === null ? known.key : null;
+          index.add(part, key ?? this.remote.keyOfRun(part.run));
+          check.consider(part, known);
         });
       }
+      await check.mark(index, async (part) => {
+        work.progress();
+        await this.remote.getPart(this.base, part, work.signal);
+      });
       await probeKeys(index, async (part) => await this.#probe(part, work), work);
       await forEachPaced(index.entries(), work, (entry) => index.summarize(entry));
       for (const id of index.idsIn(ABOUT)) await this.describe(id, work, index);
@@ -98,7 +111,12 @@ export class Location {
       if (!index.metadata.has(ABOUT + id)) this.#descriptions.delete(id);
     }
     this.#index = index;
-    this.#listing = { startedAtMs, durationMs: performance.now() - startedAtMs, objects };
+    this.#listing = {
+      startedAtMs,
+      durationMs: performance.now() - startedAtMs,
+      objects,
+      checkedDrill: drill?.id,
+    };
   }
 
   /** Reads a backup's description from the store, unless it is already known. */
@@ -119,15 +137,18 @@ export class Location {
   async *read(run: Run, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
     // Fixed in advance: a concurrent deletion must cause an error, not a truncated result.
     const { parts } = run;
+    let at = 0;
     try {
-      for (let index = 0; index < parts; index += 1) {
-        yield await this.remote.getPart(this.base, partOf(run, index), signal);
+      for (; at < parts; at += 1) {
+        yield await this.remote.getPart(this.base, partOf(run, at), signal);
         progress();
       }
     } catch (error) {
       if (isUnreadable(error)) {
         this.#change(run.item, (index) => {
-          (index.find(run.item, run.id) ?? run).key = 'unreadable';
+          const failed = index.find(run.item, run.id) ?? run;
+          if (hasCode(error, 'RemoteDamaged')) markDamaged(failed, at);
+          else failed.key = 'unreadable';
         });
       }
       throw error;
@@ -138,7 +159,8 @@ export class Location {
     await this.#throttle(work);
     work.signal.throwIfAborted();
     await this.remote.putPart(this.base, part, bytes, work.signal);
-    this.#change(part.item, (index) => index.add(part, 'current'));
+    const stored = { ...part, bytes: bytes.length };
+    this.#change(part.item, (index) => index.add(stored, 'current'));
     work.progress();
     work.stored?.();
   }
@@ -154,15 +176,19 @@ export class Location {
     }
   }
 
-  /** Checks that the store still has every known part of a run, and updates the index if not. */
+  /** Checks that every known part of a run is listed with a valid size. Records missing parts. */
   async confirm(run: Run, { signal, progress }: WorkerRun): Promise<boolean> {
+    let isSuspect = false;
     const missing = new Map(partsOf(run).map((part) => [part.index, part]));
     for await (const parts of this.remote.parts(this.base, `${run.item}/${run.id}/`, signal)) {
-      for (const { index } of parts) missing.delete(index);
+      for (const part of parts) {
+        missing.delete(part.index);
+        isSuspect ||= hasWrongSize(part, run.finalBytes);
+      }
       progress();
     }
     for (const part of missing.values()) this.#change(part.item, (index) => index.remove(part));
-    return missing.size === 0;
+    return missing.size === 0 && !isSuspect;
   }
 
   #change(item: string, apply: (index: StoreIndex) => void): void {

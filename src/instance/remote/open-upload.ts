@@ -154,7 +154,7 @@ export class OpenUpload {
     const { own } = this;
     if (own?.item !== item || this.#current?.inode !== inode) return null;
     const offsets = this.#ends.get(own.id)?.offsets;
-    if (offsets?.length !== own.parts) return null;
+    if (offsets?.length !== own.parts || own.key === 'unreadable') return null;
     // If earlier runs cannot be deleted, further ones only add to what a restore must download.
     const shouldCompact = own.parts >= PARTS_MAX && this.#location.index.runs(item).length <= 2;
     return shouldCompact ? null : { id: own.id, offsets };

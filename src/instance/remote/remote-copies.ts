@@ -81,9 +81,9 @@ export class RemoteCopies {
 
   /** Called with every heartbeat answer. */
   follow({ spec, context, guidance, postgres }: UploadOrder): void {
-    const { clusterUid = null, primary = null } = context ?? {};
+    const { clusterUid = null, primary = null, drill } = context ?? {};
     const end = primary ?? walEndOf(postgres);
-    const facts = { clusterUid, primary, end, guidance, receivedAtMs: performance.now() };
+    const facts = { clusterUid, primary, drill, end, guidance, receivedAtMs: performance.now() };
     this.#order = spec === null ? null : { spec, facts };
     const target = JSON.stringify([spec, this.#options.archive.database?.systemIdentifier]);
     if (target === this.#target) {
@@ -125,7 +125,7 @@ export class RemoteCopies {
   async #list(work: WorkerRun): Promise<void> {
     const session = this.#session ?? (await this.#connect(work));
     if (session === null) return;
-    await session.location.list(work);
+    await session.location.list(work, this.#order?.facts.drill);
     if (!session.isOwner) this.#wakeAll();
   }
 

@@ -7,11 +7,22 @@ import { type WalEnd } from '../../core/archive/behind';
 import { parseWalFile, segmentAt } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type RemoteReport } from '../../core/protocol';
-import { coverageOf, type Coverage, type StoreContents } from '../../core/remote/coverage';
+import {
+  coverageOf,
+  damagedObjects,
+  type Coverage,
+  type StoreContents,
+} from '../../core/remote/coverage';
+import { describeDamage } from '../../core/remote/damage';
 import { OPEN, OWNER } from '../../core/remote/items';
-import { abandonedBackups, replacedOpenRuns, replacedRuns } from '../../core/remote/obsolete';
+import {
+  abandonedBackups,
+  replacedOpenRuns,
+  replacedRuns,
+  unusedMarkers,
+} from '../../core/remote/obsolete';
 import { newestCovered, withSample } from '../../core/remote/positions';
-import { type TimedPosition } from '../../core/remote/report';
+import { type DrillSuspects, type TimedPosition } from '../../core/remote/report';
 import { newestLineage } from '../../core/replication/timelines';
 import { type Archive, type StoredWal } from '../archive/archive';
 import { type Backups } from '../backup/backups';
@@ -21,6 +32,7 @@ import { BackupUpload } from './backup-upload';
 import { Deletions } from './deletions';
 import { ItemWriter } from './item-writer';
 import { type Listing, type Location } from './location';
+import { OpenRepair } from './open-repair';
 import { OpenUpload } from './open-upload';
 import { requireSameHistory } from './ownership';
 import { LongTransfer, pace, type TransferRun } from './pacing';
@@ -43,6 +55,7 @@ export interface ClusterFacts {
   /** Null if the operator is older than 0.3.0. */
   readonly clusterUid: string | null;
   readonly primary: TimedPosition | null;
+  readonly drill: DrillSuspects | undefined;
   /** The end of the primary's WAL, or of this server's if that is unknown. */
   readonly end: WalEnd | null;
   readonly guidance: Guidance;
@@ -65,6 +78,7 @@ export class Session {
   >;
   readonly #options: SessionOptions;
   readonly #open: OpenUpload;
+  readonly #openRepair: OpenRepair;
   readonly #backups: BackupUpload;
   readonly #cleanup: Deletions;
   readonly #expiry: Deletions;
@@ -92,6 +106,7 @@ export class Session {
       firstUrgentSegment: () => this.#firstUrgentSegment(),
     });
     this.#open = new OpenUpload(location);
+    this.#openRepair = new OpenRepair(location, this.#open);
     this.#backups = new BackupUpload({ ...options, location, localIds: () => this.#localIds });
     const isPermitted = (): boolean =>
       performance.now() - this.#facts.receivedAtMs < DELETION_PERMIT_MS;
@@ -114,7 +129,7 @@ export class Session {
 
   get isListingDue(): boolean {
     const { listing } = this.location;
-    if (listing === null) return true;
+    if (listing === null || listing.checkedDrill !== this.#facts.drill?.id) return true;
     return (
       performance.now() >= listing.startedAtMs + listing.durationMs + this.#intervalMs(listing)
     );
@@ -164,7 +179,9 @@ export class Session {
   /** Returns whether new WAL was uploaded. */
   async uploadOpenSegment(work: WorkerRun): Promise<boolean> {
     const archive = await this.#currentArchive();
-    return await this.#open.run(this.#options.archive.segmentInUse, archive, work);
+    const hasGrown = await this.#open.run(this.#options.archive.segmentInUse, archive, work);
+    await this.#openRepair.run(this.#facts.primary, work);
+    return hasGrown;
   }
 
   /** Null until the location is known to hold this cluster's history. */
@@ -187,6 +204,7 @@ export class Session {
         obstacle: this.#coverage()?.obstacle ?? null,
         oldKeyItems: this.#oldKeyItems(),
         warnings: this.#warnings(),
+        checkedDrill: listing.checkedDrill,
       },
     };
   }
@@ -200,7 +218,11 @@ export class Session {
     const warnings = [...this.#backups.warnings];
     const { unreadable } = this.location.index;
     const [example] = unreadable;
-    if (example !== undefined) {
+    const damaged = damagedObjects(this.#contents());
+    if (damaged.length > 0 && this.#coverage()?.obstacle?.reason !== 'RemoteDamaged') {
+      warnings.push(describeDamage(damaged));
+    }
+    if (example !== undefined && unreadable.size > damaged.length) {
       warnings.push(`some files cannot be decrypted (${unreadable.size}, including ${example})`);
     }
     const [backup] = unreadableBackups(this.location);
@@ -260,6 +282,7 @@ export class Session {
       await this.#cleanup.remove(obsolete, work);
       await pace(++visited, work);
     }
+    await this.#cleanup.remove(unusedMarkers(this.location.index), work);
   }
 
   /** Runs once after each listing, so that it decides on what the store really contains. */

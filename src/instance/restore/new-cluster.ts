@@ -24,7 +24,7 @@ import { MANIFEST } from '../backup/catalogue';
 import { fillFromBackup } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
 import { type Performer } from '../performer';
-import { fetchArchive } from '../remote/fetch-archive';
+import { fetchArchive, withDamage } from '../remote/fetch-archive';
 import { spoolFolder } from '../volume/volume';
 import { CopiedWal } from './copied-wal';
 import { planRestore, type RestorePlan } from './plan';
@@ -82,10 +82,14 @@ export function restoring(
       if (spec === undefined) throw refused(order, 'RemoteMissing', 'the spec names no place');
       const { secretsDirectory, remoteVolume: volume } = environment;
       const remote = await openRemote({ spec, secretsDirectory, volume });
-      const { end } = await fetchArchive(order, { ...options, remote, directory, log });
+      const { end, damaged } = await fetchArchive(order, { ...options, remote, directory, log });
       // The download omits backups, so `current` could resolve to a different timeline there.
       const target = { ...order.target, timeline: end.timeline };
-      await restoreDirectory({ ...order, target }, { ...common, source: directory });
+      await restoreDirectory({ ...order, target }, { ...common, source: directory }).catch(
+        (error: unknown) => {
+          throw withDamage(error, damaged);
+        },
+      );
     }
     // After a failure the download is kept for the next attempt.
     await rm(directory, { recursive: true, force: true });

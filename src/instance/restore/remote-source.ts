@@ -8,10 +8,11 @@ import { openRemote, type RemotePlace } from '../../adapters/remote/remote';
 import { type Log } from '../../adapters/log';
 import { type WalEnd } from '../../core/archive/behind';
 import { OperatingError } from '../../core/errors';
+import { type Part } from '../../core/remote/parts';
 import { type RemoteSpec } from '../../core/remote/spec';
 import { type TrialOrder } from '../../core/restore/trial';
 import { type Archive } from '../archive/archive';
-import { fetchArchive } from '../remote/fetch-archive';
+import { fetchArchive, withDamage } from '../remote/fetch-archive';
 import { requirePosition, untilCaughtUp } from './catch-up';
 import { scratchFolder } from './copy';
 import { refused, SourceArchive } from './source-archive';
@@ -29,6 +30,8 @@ interface Using {
   readonly spec: RemoteSpec | undefined;
   /** The position that the download must reach; null if there is no such requirement. */
   readonly primary: WalEnd | null;
+  /** Receives the damaged objects by name. */
+  readonly damaged: Map<string, Part>;
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
 }
@@ -37,7 +40,7 @@ interface Using {
 export async function withRemoteSource<T>(
   { target, backup }: Pick<TrialOrder, 'target' | 'backup'>,
   options: RemoteSourceOptions,
-  { spec, primary, signal, onProgress }: Using,
+  { spec, primary, damaged, signal, onProgress }: Using,
   work: (source: SourceArchive) => Promise<T>,
 ): Promise<T> {
   const { cluster, room, archive, log, ...place } = options;
@@ -51,7 +54,14 @@ export async function withRemoteSource<T>(
   try {
     const remote = await openRemote({ ...place, spec });
     await untilCaughtUp(async () => {
-      const fetched = await fetchArchive(order, { remote, directory, signal, onProgress, log });
+      const fetched = await fetchArchive(order, {
+        remote,
+        directory,
+        signal,
+        onProgress,
+        log,
+        damaged,
+      });
       if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {
         const because = `the only usable backups belong to an earlier cluster of this name (database ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
         throw refused(order, 'SourceEmpty', because);
@@ -59,6 +69,8 @@ export async function withRemoteSource<T>(
       if (primary !== null) requirePosition(fetched.end, primary, fetched.histories);
     }, signal);
     return await work(await SourceArchive.find(order, { directory, spoolDirectory, log }));
+  } catch (error) {
+    throw withDamage(error, damaged);
   } finally {
     for (const each of [directory, spoolDirectory]) {
       await rm(each, { recursive: true, force: true });

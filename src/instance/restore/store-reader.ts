@@ -15,7 +15,8 @@ import { parseBackup } from '../../core/backup/backup-json';
 import { messageOf, OperatingError } from '../../core/errors';
 import { chooseOpenSegments } from '../../core/remote/choose';
 import { ItemCollector } from '../../core/remote/item-collector';
-import { type Items, type ItemSeen, type Part } from '../../core/remote/parts';
+import { renderPart, type Items, type ItemSeen, type Part } from '../../core/remote/parts';
+import { isReplaced } from '../../core/remote/replacements';
 import {
   backupIds,
   isAvailable,
@@ -59,6 +60,8 @@ export class StoreReader implements StoredDatabase {
   histories: Histories = {};
   readonly #location: StoreLocation;
   readonly #base: string;
+  /** One damaged part of each run, by item and run. */
+  readonly #damaged = new Map<string, Part>();
 
   /** Lists every database of the cluster, and reads the descriptions of its backups. */
   static async openAll(location: StoreLocation): Promise<readonly StoreReader[]> {
@@ -119,7 +122,23 @@ export class StoreReader implements StoredDatabase {
   async readPart(part: Part): Promise<Buffer> {
     const { remote, signal } = this.#location;
     signal.throwIfAborted();
-    return await remote.getPart(this.#base, part, signal);
+    try {
+      return await remote.getPart(this.#base, part, signal);
+    } catch (error) {
+      // If the run names a key in the secret, an unknown key means that the header has changed.
+      const hasKey = remote.keyOfRun(part.run) !== null;
+      if (hasKey ? isUnreadable(error) : hasCode(error, 'RemoteDamaged')) {
+        this.#damaged.set(`${part.item}/${part.run}`, part);
+      }
+      throw error;
+    }
+  }
+
+  /** The damaged objects found so far in items that have no intact copy. */
+  damagedObjects(): readonly (readonly [name: string, part: Part])[] {
+    return [...this.#damaged.values()]
+      .filter(({ item }) => this.unreadable.has(item))
+      .map((part) => [`${this.#base}/${renderPart(part)}`, part]);
   }
 
   async *read(item: string, run: Run): AsyncGenerator<Buffer> {
@@ -177,15 +196,18 @@ export class StoreReader implements StoredDatabase {
   async #readOpenSegment(item: string): Promise<void> {
     let longest: Buffer = Buffer.alloc(0);
     let isIntact = false;
-    const errors: unknown[] = [];
+    const errors = new Map<string, unknown>();
     for (const [run, indexes] of this.items.get(item)?.runs ?? []) {
       const { content, error } = await this.#readOpenRun(item, run, indexes);
-      if (error !== null) errors.push(error);
+      if (error !== null) errors.set(run, error);
       if (content.length > longest.length) [longest, isIntact] = [content, false];
       if (content.length === longest.length && error === null) isIntact = true;
     }
     // An intact run supersedes runs that have expired or use a retired key, but not corrupt ones.
-    const error = errors.find((each) => !isIntact || hasCode(each, 'RemoteDamaged'));
+    const [, error] =
+      [...errors]
+        .filter(([id]) => !isReplaced({ item, id }, longest.length, this.items.keys()))
+        .find(([id]) => !isIntact || this.#damaged.has(`${item}/${id}`)) ?? [];
     if (error !== undefined) this.unreadable.set(item, messageOf(error));
     this.openBytes.set(item, longest.length);
     await writeAtomically(join(this.folder, item), longest);

@@ -5,6 +5,8 @@
 import { type WalEnd } from '../../core/archive/behind';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type InstanceSettings, type Report } from '../../core/protocol';
+import { damageReport } from '../../core/remote/damage';
+import { type Part } from '../../core/remote/parts';
 import { findDrillShortfall } from '../../core/restore/drill-position';
 import { type RecoveryProblem } from '../../core/restore/recovery';
 import {
@@ -42,6 +44,8 @@ interface UnderWay {
   readonly order: TrialOrder;
   readonly settings: InstanceSettings;
   readonly abort: AbortController;
+  /** Damaged off-site objects by name. */
+  readonly damaged: Map<string, Part>;
 }
 
 /** The backups and WAL to restore from, either local or downloaded from the off-site store. */
@@ -91,7 +95,12 @@ export class TrialRestores {
     if (order?.id === this.#underWay?.order.id) return;
     this.giveWay('it is not wanted any more');
     if (order === null || this.#work?.id === order.id) return;
-    const underWay = { order, settings, abort: new AbortController() };
+    const underWay = {
+      order,
+      settings,
+      abort: new AbortController(),
+      damaged: new Map<string, Part>(),
+    };
     this.#underWay = underWay;
     this.#say(order, { state: 'running', words: 'it begins' });
     this.#last = this.#last.then(async () => await this.#carryOut(underWay));
@@ -122,7 +131,8 @@ export class TrialRestores {
     });
     const words = outcome.problem?.message ?? `done ${outcomeText(outcome)}`;
     log.info('A restore on a copy has ended', { id, kind, words });
-    this.#say(order, { state: 'ended', words, outcome });
+    const damage = underWay.damaged.size === 0 ? {} : { damage: damageReport(underWay.damaged) };
+    this.#say(order, { state: 'ended', words, outcome: { ...outcome, ...damage } });
     if (this.#underWay === underWay) this.#underWay = null;
   }
 
@@ -141,6 +151,7 @@ export class TrialRestores {
         { ...remote, room: volume, archive, log },
         {
           spec: settings.archive.remote,
+          damaged: underWay.damaged,
           primary,
           signal: abort.signal,
           onProgress: this.#telling(order),

@@ -1,0 +1,76 @@
+/** What the last remote drill found out about the off-site copy, and whether that still applies. */
+import { type TrialResult } from '../restore/trial';
+import { type DamageReport } from './damage';
+import { type StoreReport } from './report';
+
+export interface DrillFinding {
+  readonly id: string;
+  /** ISO 8601. */
+  readonly at: string;
+  readonly damage: DamageReport | null;
+  /** A failure that repairing `damage` may not resolve, so only another drill clears it. */
+  readonly failure: string | null;
+}
+
+/** These failures are no evidence about the contents of the store, or the uploader reports them. */
+const INCONCLUSIVE = new Set([
+  'ClockWrong',
+  'NoRoom',
+  'PositionUnknown',
+  'RemoteBusy',
+  'RemoteDenied',
+  'RemoteFailed',
+  'RemoteMisconfigured',
+  'RemoteMissing',
+  'RemoteSecretMissing',
+  'RemoteSecretUnusable',
+  'RemoteUnreachable',
+  'ServerGone',
+  'SourceEmpty',
+]);
+const EXPLAINED_BY_DAMAGE = new Set([
+  'RestoreIncomplete',
+  'SourceUnreadable',
+  'TargetUnreachable',
+  'WalMissing',
+]);
+
+const isInconclusive = (problem: TrialResult['problem']): boolean =>
+  problem !== null && INCONCLUSIVE.has(problem.reason);
+
+export function findingAfter(
+  previous: DrillFinding | undefined,
+  { id, at, isRemote, problem, damage }: TrialResult,
+): DrillFinding | undefined {
+  if (isRemote !== true) return previous;
+  if (damage === undefined) {
+    return isInconclusive(problem)
+      ? previous
+      : { id, at, damage: null, failure: problem?.message ?? null };
+  }
+  const finding = { id, at, damage };
+  if (damage.count > damage.parts.length) return { ...finding, failure: damage.message };
+  if (problem === null) return { ...finding, failure: null };
+  // A drill that stopped during the download does not disprove an earlier failure.
+  const hasStoppedEarly = isInconclusive(problem) || EXPLAINED_BY_DAMAGE.has(problem.reason);
+  return { ...finding, failure: hasStoppedEarly ? (previous?.failure ?? null) : problem.message };
+}
+
+/** Once the uploader has checked the damaged objects, its own report accounts for them. */
+export function standingFinding(
+  finding: DrillFinding | undefined,
+  store: StoreReport | undefined,
+  cluster: string,
+): { readonly reason: string; readonly because: string } | null {
+  if (finding === undefined) return null;
+  const { id, at, damage, failure } = finding;
+  if (failure !== null) {
+    const because = `a restore drill from the off-site copy failed: ${failure}. After correcting the cause, run: pgswarm drill ${cluster} --remote`;
+    return { reason: 'RemoteDrillFailed', because };
+  }
+  if (damage === null || store?.checkedDrill === id) return null;
+  return {
+    reason: 'RemoteDamaged',
+    because: `the restore drill at ${at} found that ${damage.message}`,
+  };
+}

@@ -1,0 +1,32 @@
+/**
+ * A damaged run of an open segment may have held more WAL than the intact runs, so it prevents a
+ * restore to "latest". Since the store may refuse to delete it, the uploader records an upper bound
+ * for its length in the name of a marker: `replaced/<segment>-<run>-<bytes>`.
+ */
+import { OPEN, REPLACED } from './items';
+
+interface OpenRun {
+  readonly item: string;
+  readonly id: string;
+}
+
+export const replacementMarker = ({ item, id }: OpenRun, bytes: number): string =>
+  `${REPLACED}${item.slice(OPEN.length)}-${id}-${bytes}`;
+
+export function parseReplacement(marker: string): (OpenRun & { readonly bytes: number }) | null {
+  if (!marker.startsWith(REPLACED)) return null;
+  const [, segment, id, bytes] = /\/(\w+)-(\w+)-(\d+)$/.exec(marker) ?? [];
+  if (segment === undefined || id === undefined) return null;
+  return { item: OPEN + segment, id, bytes: Number(bytes) };
+}
+
+/** Whether a marker proves that the first `intactBytes` of the segment include the whole run. */
+export function isReplaced(run: OpenRun, intactBytes: number, items: Iterable<string>): boolean {
+  for (const item of items) {
+    const marker = parseReplacement(item);
+    if (marker?.item === run.item && marker.id === run.id && marker.bytes <= intactBytes) {
+      return true;
+    }
+  }
+  return false;
+}

@@ -1,0 +1,43 @@
+/** Marks damaged runs of the open segment as replaced. See core/remote/replacements.ts. */
+import { type WalEnd } from '../../core/archive/behind';
+import { parseSegment } from '../../core/archive/wal-files';
+import { lsnBytes } from '../../core/postgres/lsn';
+import { OPEN } from '../../core/remote/items';
+import { isReplaced, replacementMarker } from '../../core/remote/replacements';
+import { type WorkerRun } from '../workers/worker';
+import { type Location } from './location';
+import { type OpenUpload } from './open-upload';
+
+export class OpenRepair {
+  readonly #location: Location;
+  readonly #open: OpenUpload;
+  /** By run id, the primary's position after the damage was found. The replacement must reach it. */
+  readonly #targets = new Map<string, WalEnd>();
+
+  constructor(location: Location, open: OpenUpload) {
+    this.#location = location;
+    this.#open = open;
+  }
+
+  async run(primary: WalEnd | null, work: WorkerRun): Promise<void> {
+    const { index, remote, segmentBytes } = this.#location;
+    const { own } = this.#open;
+    if (own?.key !== 'current' || primary === null) return;
+    const segment = parseSegment(own.item.slice(OPEN.length), segmentBytes);
+    if (segment?.timeline !== primary.timeline) return;
+    const bytes = this.#open.bytesOf(own);
+    const end = BigInt(segment.number) * BigInt(segmentBytes) + BigInt(bytes);
+    const damaged = index
+      .runs(own.item)
+      .filter((run) => run.damagedPart !== null && !isReplaced(run, bytes, index.metadata));
+    if (damaged.length === 0) this.#targets.clear();
+    for (const run of damaged) {
+      const target = this.#targets.get(run.id) ?? primary;
+      this.#targets.set(run.id, target);
+      if (end < lsnBytes(target.lsn)) continue;
+      const item = replacementMarker(run, bytes);
+      const part = { item, run: remote.newRun(), index: 0, isLast: true };
+      await this.#location.put(part, Buffer.alloc(0), work);
+    }
+  }
+}
