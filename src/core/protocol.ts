@@ -305,6 +305,8 @@ export interface ArchiveReport {
   readonly window: WindowReport | null;
   /** How long the server has had unarchived WAL; 0 if it has none. Absent in earlier versions. */
   readonly behindMs?: number;
+  /** The first WAL file of a gap that repair has failed to close; absent if there is none. */
+  readonly missingFile?: string;
 }
 
 export interface SharedReport {

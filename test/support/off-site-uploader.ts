@@ -127,6 +127,7 @@ export class Uploader {
         revision: this.archive.revision,
         files: () => this.archive.paths(),
         locate: this.archive.locate.bind(this.archive),
+        verify: this.archive.verify.bind(this.archive),
         histories: () => this.#histories,
       };
     },

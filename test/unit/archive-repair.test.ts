@@ -1,5 +1,5 @@
 /** The archive of a server, filled from a peer's: all that it lacks, and nothing that retention has removed. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash } from 'node:crypto';
@@ -12,6 +12,7 @@ import { nameHash } from '../../src/core/archive/stored-files';
 import { nameOfSegment } from '../../src/core/archive/wal-files';
 import { messageOf, OperatingError } from '../../src/core/errors';
 import { Archive } from '../../src/instance/archive/archive';
+import { Supervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
 import { archive as ranges } from './archive-world';
 
@@ -136,6 +137,22 @@ describe('the repair of an archive', () => {
     it('does not report a peer that has no container', async () => {
       expect(await repairTwice('PeerUnknown')).to.equal(null);
     });
+  });
+
+  it('replaces a truncated file that the scrub worker finds', async () => {
+    archive.keepFrom([]);
+    await lookAfter(isWhole);
+    const { path } = [...(await archive.stored())!.files()][5]!;
+    const intact = readFileSync(path);
+    truncateSync(path);
+    const supervisor = new Supervisor(createLogger({ silent: true }));
+    archive.startWorkers(supervisor, () => null);
+    await eventually(async () => expect(await isWhole()).to.equal(false)).finally(() =>
+      supervisor.stop(),
+    );
+    await lookAfter(isWhole);
+    expect(readFileSync(path).equals(intact)).to.equal(true);
+    expect(archive.damaged()).to.deep.equal([]);
   });
 
   it('brings nothing back that was thrown away', async () => {

@@ -183,6 +183,13 @@ describe('conditions', () => {
     fc.assert(property, { seed: 1, numRuns: 150 });
   });
 
+  it('name the server whose archive has a lasting gap', () => {
+    const archive = { ...ARCHIVE, missingFile: '00000002.history' };
+    const now = status(withReport(HEALTHY, 'pg2', { archive }));
+    expect(summary(now, 'RecoveryWindow')).to.equal('False ArchiveIncomplete');
+    expect(find(now, 'RecoveryWindow').message).to.match(/of pg2 .* 00000002.history/);
+  });
+
   it('keep their diagnosis while an earlier rule acts', () => {
     const stopped = withReports(running(), {
       postgres: stoppedReport('shut down'),

@@ -35,13 +35,14 @@ export function lackingFiles(archive: IncompleteArchive): readonly WalFile[] {
       below > 0 ? [{ timeline, from: 0, to: below - 1 }] : [],
     ),
   );
-  const segments = peers.flatMap(({ ranges }) =>
-    subtract(intersect(lacking(own, ranges, 0), way), unwanted).flatMap(({ timeline, from, to }) =>
+  // Oldest first across all peers, which is how `trackGap` recognizes progress.
+  const ranges = merge(...peers.map((each) => each.ranges));
+  const segments = subtract(intersect(lacking(own, ranges, 0), way), unwanted).flatMap(
+    ({ timeline, from, to }) =>
       Array.from({ length: to - from + 1 }, (_, index): WalFile => {
         const segment = nameOfSegment({ timeline, number: from + index }, segmentBytes);
         return { kind: 'segment', timeline, segment };
       }),
-    ),
   );
   return [...histories, ...segments];
 }

@@ -12,7 +12,16 @@ import {
   backupListStaleness,
   unlessMeasured,
 } from './evidence';
-import { failed, inactive, met, notConfigured, unknown, type Check, type Verdict } from './verdict';
+import {
+  failed,
+  inactive,
+  met,
+  notConfigured,
+  unknown,
+  worstOf,
+  type Check,
+  type Verdict,
+} from './verdict';
 
 /** Reports of servers that have recently read their archive volume. */
 const readableArchives = ({ servers }: View): readonly Report[] =>
@@ -48,8 +57,19 @@ export const backupRecent: Check = (view) => {
 
 const AWAITING_BACKUP = inactive('AwaitingFirstRun', 'no scheduled backup has completed yet');
 
-/** One complete archive is sufficient, even if other servers are unavailable. */
 export const recoveryWindow: Check = (view) => {
+  const best = judgeBestArchive(view);
+  return best.kind === 'failed' ? best : (worstOf(readableArchives(view).map(lastingGap)) ?? best);
+};
+
+function lastingGap({ server, archive }: Report): Verdict | null {
+  if (archive?.missingFile === undefined) return null;
+  const message = `the archive of ${server} has a gap that could not be repaired: WAL file ${archive.missingFile} is missing or damaged`;
+  return failed('ArchiveIncomplete', message);
+}
+
+/** One complete archive is sufficient, even if other servers are unavailable. */
+function judgeBestArchive(view: View): Verdict {
   const best = bestWindow(readableArchives(view).flatMap(({ archive }) => archive?.window ?? []));
   if (best !== null && (best.points !== null || best.isDisturbed)) return judgeWindow(view, best);
   return (
@@ -57,7 +77,7 @@ export const recoveryWindow: Check = (view) => {
       unlessMeasured(report, ARCHIVE_CONTENTS, report.archive?.window),
     ) ?? withoutBaseBackup(view)
   );
-};
+}
 
 function judgeWindow({ primary, state }: View, window: WindowReport): Verdict {
   const { isDisturbed, because } = window;

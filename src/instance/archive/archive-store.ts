@@ -25,9 +25,11 @@ import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { noteFormat, requireKnownFormat } from './about';
 import { Catalogue } from './catalogue';
+import { findDamage } from './checksum';
 import { copyDigestingInput, digestOf } from './copy';
 import { expand } from './expand';
 import { compressing } from './filters';
+import { Losses } from './losses';
 import {
   ARCHIVE_GONE,
   archiveGone,
@@ -59,12 +61,19 @@ export interface ArchiveSpace {
   readonly freeBytes: number;
 }
 
+export interface LocatedFile {
+  readonly stored: StoredFile;
+  readonly path: string;
+}
+
+const DISAPPEARED = 'it has disappeared';
 const WAL = 'wal';
 const INCOMING = 'incoming';
 const CORRUPT = 'corrupt';
 
 export class ArchiveStore {
   readonly directory: string;
+  readonly losses: Losses;
   compression: Compression;
   readonly #options: ArchiveStoreOptions;
   #catalogue = new Catalogue();
@@ -82,6 +91,7 @@ export class ArchiveStore {
 
   constructor(options: ArchiveStoreOptions) {
     this.#options = options;
+    this.losses = new Losses(options.segmentBytes);
     this.directory = join(options.volume, options.systemIdentifier);
     this.compression = options.compression;
   }
@@ -124,17 +134,40 @@ export class ArchiveStore {
     });
   }
 
+  /**
+   * Returns whether a file exists and matches its checksum. A damaged file is quarantined, and an
+   * intact file that the user has copied into the archive is added to the catalogue.
+   */
+  async verify(stored: StoredFile): Promise<boolean> {
+    const name = renderWalFile(stored.file);
+    return await this.#alone(name, async () => {
+      await this.open();
+      return await this.#explaining(`reading ${name}`, async () => await this.#verify(stored));
+    });
+  }
+
+  async folders(): Promise<string[]> {
+    await this.open();
+    return await this.#catalogue.folders(join(this.directory, WAL));
+  }
+
+  /** Includes files that are only in the catalogue or only on disk. */
+  async filesIn(folder: string): Promise<LocatedFile[]> {
+    const files = await this.#catalogue.filesIn(join(this.directory, WAL), folder);
+    return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
+  }
+
   has(file: WalFile): boolean {
     return this.#catalogue.find(file).length > 0;
   }
 
   /** Locates a file in its stored form, e.g. to send it to a peer. Null if it is not archived. */
-  locate(file: WalFile): { readonly stored: StoredFile; readonly path: string } | null {
+  locate(file: WalFile): LocatedFile | null {
     const [stored] = this.#catalogue.find(file);
     return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
   }
 
-  *paths(): Generator<{ readonly stored: StoredFile; readonly path: string }> {
+  *paths(): Generator<LocatedFile> {
     for (const stored of this.files()) yield { stored, path: this.#pathOf(stored) };
   }
 
@@ -193,6 +226,7 @@ export class ArchiveStore {
     this.#folders.clear();
     this.#catalogue = await Catalogue.read(join(this.directory, WAL), this.#options.isReadOnly);
     this.#readings += 1;
+    await this.losses.read(join(this.directory, CORRUPT), (file) => this.has(file));
     this.#wasOpened = true;
   }
 
@@ -247,6 +281,7 @@ export class ArchiveStore {
       await rename(temporary, this.#pathOf(stored));
       await syncDirectory(dirname(this.#pathOf(stored)));
       this.#catalogue.add(stored);
+      this.losses.forget(file);
     } catch (error) {
       await rm(temporary, { force: true }).catch(() => undefined);
       throw error;
@@ -268,6 +303,7 @@ export class ArchiveStore {
       this.#catalogue.remove(same);
       return false;
     }
+    if (!(await this.#verify(same))) return false;
     // The process that stored the file may have been killed before it synced the directory.
     await syncDirectory(dirname(this.#pathOf(same)));
     return true;
@@ -284,18 +320,45 @@ export class ArchiveStore {
   }
 
   async #expand(stored: StoredFile, destination: string): Promise<boolean> {
-    const { segmentBytes, onCorrupt } = this.#options;
+    const { segmentBytes } = this.#options;
     const path = this.#pathOf(stored);
     const because = await expand({ path, stored, destination, segmentBytes }).catch(
-      async (error: unknown) => {
-        if (errnoOf(error) !== 'ENOENT' || !(await isThere(this.directory))) throw error;
-        return 'it has disappeared';
-      },
+      async (error: unknown) => await this.#ifDisappeared(error, path),
     );
     if (because === null) return true;
-    await this.#putAside(stored);
-    onCorrupt(stored, because);
+    await this.#reject(stored, because);
     return false;
+  }
+
+  async #verify(stored: StoredFile): Promise<boolean> {
+    const path = this.#pathOf(stored);
+    const because = await findDamage(path, stored).catch(
+      async (error: unknown) => await this.#ifDisappeared(error, path),
+    );
+    if (because !== null) {
+      // An unlisted file was deleted by retention, or is still being copied by the user.
+      if (this.#catalogue.includes(stored)) await this.#reject(stored, because);
+    } else if (!this.has(stored.file)) {
+      this.#catalogue.add(stored);
+      this.losses.forget(stored.file);
+    }
+    return because === null;
+  }
+
+  async #ifDisappeared(error: unknown, path: string): Promise<string> {
+    const isMissing = errnoOf(error) === 'ENOENT' && !(await isThere(path));
+    if (isMissing && (await isThere(this.directory))) return DISAPPEARED;
+    throw error;
+  }
+
+  async #reject(stored: StoredFile, because: string): Promise<void> {
+    const { file } = stored;
+    if (because === DISAPPEARED) {
+      this.#catalogue.remove(stored);
+      this.#folders.delete(folderOf(file));
+    } else await this.#putAside(stored);
+    if (!this.has(file)) this.losses.add(file, because === DISAPPEARED ? 'deleted' : 'damaged');
+    this.#options.onCorrupt(stored, because);
   }
 
   /** Quarantines a corrupt file. It is removed from the catalogue even if it cannot be moved. */

@@ -14,8 +14,10 @@ import { type Log } from '../../adapters/log';
 import { timeLimit } from '../../adapters/time-limit';
 import { type BaseBackup } from '../../core/archive/backups';
 import { type WalEnd } from '../../core/archive/behind';
-import { merge, type Inventory } from '../../core/archive/inventory';
-import { type RestorableArchive } from '../../core/archive/choose-backup';
+import { findGap, isLasting, trackGap, type TrackedGap } from '../../core/archive/gap';
+import { merge, subtract, type Inventory } from '../../core/archive/inventory';
+import { type EvidencedArchive } from '../../core/restore/later-wal';
+import { evidenceOfLosses } from '../../core/restore/lost-wal';
 import { renderStoredFile, type StoredFile } from '../../core/archive/stored-files';
 import {
   endOfSegment,
@@ -52,6 +54,7 @@ import {
 import { inventoryIn, recoveryWindow } from './recovery-window';
 import { Repair } from './repair';
 import { Restorer, type RestorerOptions } from './restorer';
+import { Scrub, SCRUB_EVERY_MS } from './scrub';
 import { ShippedWal } from './shipped-wal';
 import { later, openWalSocket, type WalAnswer, type WalQuestion } from './wal-socket';
 import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
@@ -71,7 +74,7 @@ export interface ArchiveOptions {
   readonly log: Log;
 }
 
-export type ArchiveContentsHere = Omit<RestorableArchive, 'backups'>;
+export type ArchiveContentsHere = Omit<EvidencedArchive, 'backups'>;
 
 /** Read access to the archived files, for components that copy them. */
 export interface StoredWal extends Database {
@@ -79,6 +82,7 @@ export interface StoredWal extends Database {
   readonly revision: string;
   readonly files: () => Iterable<{ readonly stored: StoredFile; readonly path: string }>;
   readonly locate: ArchiveStore['locate'];
+  readonly verify: ArchiveStore['verify'];
   readonly histories: () => KnownHistories['all'];
 }
 
@@ -88,6 +92,7 @@ interface Parts {
   readonly archiver: Archiver;
   readonly restorer: Restorer;
   readonly following: Following;
+  readonly scrub: Scrub;
 }
 
 /** Interval between checks of the volume and of the peers' archives. */
@@ -124,6 +129,7 @@ export class Archive implements WalBeside {
   #room: VolumeSpace | null = null;
   readonly #growth = new GrowthRate(GROWTH_KNOWN_AFTER_MS);
   #window: WindowReport | null = null;
+  #gap: TrackedGap | null = null;
   #walEnd: () => WalEnd | null = () => null;
   readonly #withheld = new Set<Withholding>();
   #streamsAlone: NodeJS.Timeout | null = null;
@@ -176,6 +182,22 @@ export class Archive implements WalBeside {
         run: async () => await this.#parts?.following.follow(walEnd()),
       }),
     ];
+    // Not woken by `prepare`, which would exceed its rate limit while PostgreSQL is starting.
+    const isDue = (): boolean => !this.isPaused && !this.isQuiet && !this.#isStopping;
+    supervisor.start({
+      name: 'archive-scrub',
+      intervalMs: SCRUB_EVERY_MS,
+      maxBackoffMs: SCRUB_EVERY_MS,
+      isEnabled,
+      isDue,
+      run: async ({ signal, progress }) => {
+        const mayContinue = (): boolean => {
+          progress();
+          return !signal.aborted && isDue();
+        };
+        await this.#parts?.scrub.run({ nowMs: performance.now(), mayContinue });
+      },
+    });
   }
 
   /**
@@ -257,6 +279,7 @@ export class Archive implements WalBeside {
       revision,
       files: () => parts.store.paths(),
       locate: (file) => parts.store.locate(file),
+      verify: async (stored) => await parts.store.verify(stored),
       histories: () => this.#histories.all,
     };
   }
@@ -305,6 +328,7 @@ export class Archive implements WalBeside {
     this.#repair.keepFrom(null);
     this.#known = null;
     this.#window = null;
+    this.#gap = null;
   }
 
   /**
@@ -396,6 +420,7 @@ export class Archive implements WalBeside {
         segmentBytes: database.segmentBytes,
         has: (file) => store.has(file),
       }),
+      ...(isLasting(this.#gap) ? { missingFile: this.#gap.file } : {}),
       behindMs: following.measureLagMs(this.#walEnd()),
     };
   }
@@ -421,12 +446,20 @@ export class Archive implements WalBeside {
     await this.#histories.read(parts.store);
     await this.#peers.refresh(database);
     const own = this.#inventory(parts);
+    const inventory = merge(own, ...this.#peers.holdings.map(({ ranges }) => ranges));
+    const lost = subtract(store.losses.segments(), inventory);
     return {
       segmentBytes: database.segmentBytes,
-      inventory: merge(own, ...this.#peers.holdings.map(({ ranges }) => ranges)),
+      inventory,
+      evidence: evidenceOfLosses(lost, database.segmentBytes),
       histories: this.#histories.all,
       milestones: await milestonesIn(store, own, database.segmentBytes),
     };
+  }
+
+  /** Segments that failed verification and have not been replaced. */
+  damaged(): Inventory {
+    return this.#parts?.store.losses.segments('damaged') ?? [];
   }
 
   /** Fetches a file from the local archive or from a peer. Returns false if no server has it. */
@@ -518,7 +551,7 @@ export class Archive implements WalBeside {
     const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
     const histories = this.#histories;
     const following = new Following({ store, archiver, histories, walDirectory, segmentBytes });
-    return { database, store, archiver, restorer, following };
+    return { database, store, archiver, restorer, following, scrub: new Scrub(store) };
   }
 
   #fetching(database: Database): RestorerOptions['fetchFromPeer'] {
@@ -548,6 +581,7 @@ export class Archive implements WalBeside {
     this.#room = this.#measured(await parts.store.space());
     await this.#histories.read(parts.store);
     this.#window = await this.#lookBack(parts);
+    this.#trackGap(parts);
     // There is no data directory during a clone or a restore.
     await parts.archiver.countWaiting().catch(ifMissing(0));
   }
@@ -565,6 +599,21 @@ export class Archive implements WalBeside {
     if (errors.length > 0) {
       throw new OperatingError('transient', 'PeerUnreachable', errors.join('; '));
     }
+  }
+
+  #trackGap(parts: Parts): void {
+    const { store, database } = parts;
+    const inventory = this.#inventory(parts);
+    const elsewhere = this.#peers.holdings.map(({ ranges }) => ranges);
+    const gap = findGap({
+      segmentBytes: database.segmentBytes,
+      inventory,
+      known: merge(inventory, store.losses.segments(), ...elsewhere),
+      backups: this.#options.backups(),
+      histories: this.#histories.all,
+      hasHistory: (timeline) => store.has({ kind: 'history', timeline }),
+    });
+    this.#gap = trackGap(this.#gap, gap, { nowMs: performance.now(), isPaused: this.isPaused });
   }
 
   #measured({ totalBytes: sizeBytes, freeBytes }: ArchiveSpace): VolumeSpace {

@@ -4,6 +4,7 @@
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import {
   folderOf,
   parseStoredFile,
@@ -56,6 +57,26 @@ export class Catalogue {
     return (this.#folders.get(folderOf(file)) ?? [])
       .filter((name) => name.startsWith(beginning))
       .flatMap((name) => parseStoredFile(name) ?? []);
+  }
+
+  /** The folders that are in the index or on disk, in name order. */
+  async folders(directory: string): Promise<string[]> {
+    const entries = await readdir(directory, { withFileTypes: true }).catch(ifMissing([]));
+    const found = entries.filter((each) => each.isDirectory()).map(({ name }) => name);
+    return [...new Set([...this.#folders.keys(), ...found])].toSorted();
+  }
+
+  /** The files of a folder that are in the index or on disk, in name order. */
+  async filesIn(directory: string, folder: string): Promise<StoredFile[]> {
+    const found = await readdir(join(directory, folder)).catch(ifMissing([]));
+    return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]
+      .toSorted()
+      .flatMap((name) => parseStoredFile(name) ?? [])
+      .filter(({ file }) => folderOf(file) === folder);
+  }
+
+  includes(stored: StoredFile): boolean {
+    return this.#folders.get(folderOf(stored.file))?.includes(renderStoredFile(stored)) === true;
   }
 
   add(stored: StoredFile): void {

@@ -61,7 +61,10 @@ function flawOf(
 }
 
 /** Without this check, a missing decompressor would make an intact file appear corrupt. */
-async function demandCompression({ stored, path }: Expansion): Promise<void> {
+export async function demandCompression({
+  stored,
+  path,
+}: Pick<Expansion, 'stored' | 'path'>): Promise<void> {
   if ((await availableCompressions()).includes(stored.compression)) return;
   throw new OperatingError(
     'refused',

@@ -90,6 +90,12 @@ export class WalUpload {
     const stats = await stat(path).catch(ifMissing(null));
     if (stats === null) return;
     this.#waitingSinceMs = stats.mtimeMs;
+    const { verify } = await this.#options.archive();
+    const isIntact = await verify(stored).catch((error: unknown) => {
+      throw unreadableFile(path, error);
+    });
+    // A damaged file is now quarantined. A later scan finds its replacement.
+    if (!isIntact) return;
     await this.#writer.write(walItem(stored), contentOf(path), work);
   }
 
@@ -149,7 +155,11 @@ async function* contentOf(path: string): AsyncGenerator<Buffer> {
   try {
     yield* createReadStream(path) as AsyncIterable<Buffer>;
   } catch (error) {
-    const message = `could not read ${path} for upload: ${messageOf(error)}. Check the archive volume`;
-    throw new OperatingError('transient', 'WalFileUnreadable', message, error);
+    throw unreadableFile(path, error);
   }
+}
+
+function unreadableFile(path: string, error: unknown): OperatingError {
+  const message = `could not read ${path} for upload: ${messageOf(error)}. Check the archive volume`;
+  return new OperatingError('transient', 'WalFileUnreadable', message, error);
 }

@@ -1,0 +1,49 @@
+/** Verifies the checksum of an archived file without writing to any volume. */
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { pipeline } from 'node:stream/promises';
+import { nameHash, type StoredFile } from '../../core/archive/stored-files';
+import { OperatingError } from '../../core/errors';
+import { demandCompression } from './expand';
+import { expanding, type Filter } from './filters';
+
+const READING = { highWaterMark: 1024 ** 2 };
+
+/** Describes the damage, or returns null if the file is intact. Throws if it cannot be read. */
+export async function findDamage(path: string, stored: StoredFile): Promise<string | null> {
+  const { size } = await stat(path);
+  const filter = size === 0 ? null : expanding(stored.compression);
+  const hash = createHash('sha256');
+  if (filter === null) {
+    for await (const chunk of createReadStream(path, READING)) hash.update(chunk as Buffer);
+  } else {
+    await demandCompression({ path, stored });
+    const isValid = await decompress(path, filter, (chunk) => void hash.update(chunk));
+    if (!isValid) return `${stored.compression} could not decompress it`;
+  }
+  if (nameHash(hash.digest('hex')) === stored.hash) return null;
+  return size === 0 ? 'it is empty' : 'its checksum does not match its name';
+}
+
+/** Returns false only if the program rejected the content. */
+async function decompress(
+  path: string,
+  [program, ...options]: Filter,
+  onData: (chunk: Buffer) => void,
+): Promise<boolean> {
+  const child = spawn(program, options, { stdio: ['pipe', 'pipe', 'ignore'] });
+  await once(child, 'spawn');
+  child.stdout.on('data', onData);
+  const feeding = pipeline(createReadStream(path, READING), child.stdin).catch((error: unknown) => {
+    // A program that exits early breaks the pipe, and its exit status reports the cause.
+    const { syscall } = error as NodeJS.ErrnoException;
+    if (syscall === 'open' || syscall === 'read') throw error;
+  });
+  await Promise.all([once(child, 'close'), feeding]);
+  if (child.signalCode === null) return child.exitCode === 0;
+  const message = `${program} was terminated by ${child.signalCode}`;
+  throw new OperatingError('transient', 'FilterFailed', message);
+}

@@ -1,0 +1,154 @@
+/**
+ * Finds archived files that were deleted or damaged. A stat pass notices missing and modified files,
+ * and a slow checksum pass notices silent corruption. Every run does a bounded part of each. The
+ * store quarantines damaged files, and `Repair` then replaces them.
+ */
+import { randomInt } from 'node:crypto';
+import { stat } from 'node:fs/promises';
+import { crc32 } from 'node:zlib';
+import { ifMissing } from '../../adapters/files/missing';
+import { messageOf, OperatingError } from '../../core/errors';
+import { type ArchiveStore, type LocatedFile } from './archive-store';
+
+/** The manual derives its detection times from these limits. */
+export const SCRUB_EVERY_MS = 10_000;
+const STAT_PASS_EVERY_MS = 30_000;
+const CHECKSUM_PASS_EVERY_MS = 24 * 3_600_000;
+/** A run finishes the folder in which it reaches this limit. */
+const STATS_PER_RUN = 1000;
+const SUSPECTS_PER_RUN = 4;
+const QUEUE_MAX = 1000;
+const NEW_FILES_MAX = 16;
+
+export interface ScrubRun {
+  /** On a monotonic clock. */
+  readonly nowMs: number;
+  /** Called before every file. */
+  readonly mayContinue: () => boolean;
+}
+
+/** Hashes of each file's path and attributes in a folder, which take 8 bytes per file. */
+interface Fingerprints {
+  readonly paths: Uint32Array;
+  readonly attributes: Uint32Array;
+}
+
+type Store = Pick<ArchiveStore, 'folders' | 'filesIn' | 'has' | 'verify'>;
+
+export class Scrub {
+  readonly #store: Store;
+  readonly #seen = new Map<string, Fingerprints>();
+  readonly #modified = new Map<string, LocatedFile>();
+  readonly #unreadable = new Map<string, { file: LocatedFile; error: unknown }>();
+  /** These files may have been modified before their attributes were first recorded. */
+  readonly #new: LocatedFile[] = [];
+  #statPass = { dueAtMs: 0, folders: [] as string[] };
+  readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as LocatedFile[] };
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** Throws for as long as any file is unreadable, but continues to check the other files. */
+  async run(run: ScrubRun): Promise<void> {
+    const [retry] = this.#unreadable.values();
+    if (retry !== undefined && run.mayContinue()) await this.#verify(retry.file);
+    await this.#continueStatPass(run);
+    await this.#verifySuspects(run);
+    await this.#continueChecksumPass(run);
+    const [failure] = this.#unreadable.values();
+    if (failure === undefined) return;
+    const message = `could not verify ${failure.file.path}: ${messageOf(failure.error)}`;
+    throw new OperatingError('transient', 'WalFileUnreadable', message, failure.error);
+  }
+
+  async #continueStatPass(run: ScrubRun): Promise<void> {
+    if (!run.mayContinue()) return;
+    if (this.#statPass.folders.length === 0 && run.nowMs >= this.#statPass.dueAtMs) {
+      const folders = await this.#store.folders();
+      this.#statPass = { dueAtMs: run.nowMs + STAT_PASS_EVERY_MS, folders };
+    }
+    for (let stats = 0; stats < STATS_PER_RUN;) {
+      const [folder] = this.#statPass.folders;
+      if (folder === undefined) return;
+      const files = await this.#store.filesIn(folder);
+      if (!(await this.#statFolder(folder, files, run))) return;
+      this.#statPass.folders.shift();
+      stats += files.length + 1;
+    }
+  }
+
+  /** Returns false if it was interrupted. */
+  async #statFolder(folder: string, files: LocatedFile[], run: ScrubRun): Promise<boolean> {
+    const before = this.#seen.get(folder);
+    const paths = Uint32Array.from(files, ({ path }) => crc32(path));
+    const attributes = new Uint32Array(files.length);
+    for (const [index, file] of files.entries()) {
+      if (!run.mayContinue()) return false;
+      const previous = before?.attributes[before.paths.indexOf(crc32(file.path))];
+      attributes[index] = await this.#statFile(file, previous).catch((error: unknown) => {
+        this.#noteUnreadable(file, error);
+        return 0;
+      });
+    }
+    if (files.length === 0) this.#seen.delete(folder);
+    else this.#seen.set(folder, { paths, attributes });
+    return true;
+  }
+
+  /** Returns the fingerprint to remember; 0 makes the next pass treat the file as modified. */
+  async #statFile(file: LocatedFile, previous: number | undefined): Promise<number> {
+    const stats = await stat(file.path).catch(ifMissing(null));
+    if (stats === null || stats.size === 0) {
+      await this.#verify(file);
+      return 0;
+    }
+    const current = crc32(`${stats.ino} ${stats.size} ${stats.mtimeMs}`);
+    const isListed = this.#store.has(file.stored.file);
+    if (isListed && previous === undefined) {
+      if (this.#new.push(file) > NEW_FILES_MAX) this.#new.shift();
+    } else if (!isListed || current !== previous) {
+      if (this.#modified.size >= QUEUE_MAX) return 0;
+      this.#modified.set(file.path, file);
+    }
+    return current;
+  }
+
+  async #verifySuspects({ mayContinue }: ScrubRun): Promise<void> {
+    for (let count = 0; count < SUSPECTS_PER_RUN && mayContinue(); count += 1) {
+      const file = this.#modified.values().next().value ?? this.#new.pop();
+      if (file === undefined) return;
+      await this.#verify(file);
+    }
+  }
+
+  async #continueChecksumPass({ nowMs, mayContinue }: ScrubRun): Promise<void> {
+    if (!mayContinue()) return;
+    const pass = this.#checksumPass;
+    if (pass.files.length + pass.folders.length === 0 && nowMs >= pass.dueAtMs) {
+      const folders = [...this.#seen.keys()].concat(this.#statPass.folders);
+      pass.folders = [...new Set(folders)].toSorted();
+      // The position is not stored, so a fixed start would let restarts starve the last folders.
+      const start = pass.dueAtMs === 0 ? randomInt(pass.folders.length + 1) : 0;
+      pass.folders.push(...pass.folders.splice(0, start));
+      pass.dueAtMs = nowMs + CHECKSUM_PASS_EVERY_MS;
+    }
+    const folder = pass.files.length === 0 ? pass.folders.pop() : undefined;
+    if (folder !== undefined) pass.files = await this.#store.filesIn(folder);
+    const file = pass.files.pop();
+    if (file !== undefined) await this.#verify(file);
+  }
+
+  async #verify(file: LocatedFile): Promise<void> {
+    this.#modified.delete(file.path);
+    this.#unreadable.delete(file.path);
+    await this.#store.verify(file.stored).catch((error: unknown) => {
+      this.#noteUnreadable(file, error);
+    });
+  }
+
+  /** Only a few files are retried, so that the failure clears soon after a volume outage. */
+  #noteUnreadable(file: LocatedFile, error: unknown): void {
+    if (this.#unreadable.size < SUSPECTS_PER_RUN) this.#unreadable.set(file.path, { file, error });
+  }
+}

@@ -1,0 +1,70 @@
+import { expect } from 'chai';
+import {
+  findGap,
+  isLasting,
+  trackGap,
+  type ComparedArchive,
+  type TrackedGap,
+} from '../../src/core/archive/gap';
+import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { archive, left, position } from './archive-world';
+
+const BACKUP = {
+  id: 'a',
+  parent: null,
+  timeline: 1,
+  startLsn: position(32),
+  stopLsn: position(32.5),
+  startedAtMs: 0,
+  stoppedAtMs: 0,
+  hasOwnWal: true,
+};
+type Course = (step: number) => Partial<ComparedArchive>;
+
+/** The file that is reported after 90 seconds. */
+function reported(course: Course, isPaused = false): string | null {
+  let tracked: TrackedGap | null = null;
+  for (let step = 0; step <= 9; step += 1) {
+    const gap = findGap({
+      segmentBytes: SEGMENT_BYTES_DEFAULT,
+      inventory: archive([1, 0, 64]),
+      known: archive([1, 0, 64]),
+      backups: [BACKUP],
+      histories: {},
+      hasHistory: () => false,
+      ...course(step),
+    });
+    tracked = trackGap(tracked, gap, { nowMs: step * 10_000, isPaused });
+  }
+  return isLasting(tracked) ? tracked.file : null;
+}
+
+describe('a lasting gap in one archive', () => {
+  const rows: readonly (readonly [string, Course, string | null])[] = [
+    [
+      'a gap while archiving continues',
+      (step) => ({ inventory: archive([1, step, 47], [1, 49, 50 + step]) }),
+      '000000010000000000000030',
+    ],
+    [
+      'a lost final segment',
+      () => ({ inventory: archive([1, 0, 63]) }),
+      '000000010000000000000040',
+    ],
+    ['a lost history file', () => ({ histories: { 2: [left(1, 65.5)] } }), '00000002.history'],
+    ['a complete archive', () => ({}), null],
+    ['WAL before the oldest backup', () => ({ inventory: archive([1, 32, 64]) }), null],
+    ['a standby that fetches old WAL', (step) => ({ inventory: archive([1, 0, step]) }), null],
+    ['a standby that closes the gap', (step) => ({ inventory: archive([1, 32, 32 + step]) }), null],
+    ['a recent gap', (step) => (step === 0 ? {} : { inventory: [] }), null],
+  ];
+  for (const [name, course, file] of rows) {
+    it(`is ${file === null ? 'not ' : ''}reported for ${name}`, () => {
+      expect(reported(course)).to.equal(file);
+    });
+  }
+
+  it('is not reported because of a pause', () => {
+    expect(reported(() => ({ inventory: [] }), true)).to.equal(null);
+  });
+});
