@@ -145,7 +145,7 @@ describeInTurn(3, 'a restore to latest', function () {
 
   it('fails at a corrupt segment', async () => {
     expect(await restoreCopy((archive) => truncateSync(find(archive, second), 99))).to.equal(
-      'WalMissing: 1',
+      'WalDamaged: 1',
     );
   });
 

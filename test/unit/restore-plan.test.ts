@@ -48,6 +48,22 @@ const BRANCHED = {
 };
 
 describe('the plan of a restore', () => {
+  it('names damaged segments in a refusal, unless they precede all backups', async () => {
+    const parsed = parseTarget({ latest: true });
+    if (parsed.kind === 'findings') throw new Error('invalid target');
+    const sources = {
+      archive: {
+        contents: () => Promise.resolve({ ...WORLD, inventory: archive([1, 1, 15], [1, 17, 20]) }),
+        damaged: () => archive([1, 0, 0], [1, 16, 16]),
+      },
+      catalogue: { list: () => Promise.resolve({ backups: BACKUPS, broken: [] }) },
+    };
+    const { message } = await failureOf(
+      planRestore({ target: parsed.target, backup: null }, sources),
+    );
+    expect(message).to.include('damaged WAL (segment 000000010000000000000010)');
+  });
+
   const rows: readonly {
     readonly name: string;
     readonly target: TargetDocument;

@@ -11,6 +11,7 @@ import {
   type RecoveryLogEntry,
 } from '../../src/core/restore/recovery-log';
 import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
+import { archive, left } from './archive-world';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;
 
@@ -339,4 +340,28 @@ describe('a recovery that has ended', () => {
     });
     expect(restoredTo).to.deep.equal({ lsn: '0/4500000', at: null, timeline: 1 });
   });
+});
+
+describe('recovery that ends before a timeline switch', () => {
+  for (const [reason, damaged, text] of [
+    ['WalMissing', archive([3, 7, 7]), 'would be 000000030000000000000005'],
+    ['WalDamaged', archive([3, 5, 5]), '000000030000000000000005 is damaged'],
+  ] as const) {
+    it(`names the file of the next timeline for ${reason}`, () => {
+      const parsed = parseTarget({ latest: true, timeline: 5 });
+      if (parsed.kind === 'findings') throw new Error('invalid target');
+      const { problem } = concludeRecovery({
+        end: 'promoted',
+        log: logOf(['restored log file "000000020000000000000004" from archive']),
+        target: parsed.target,
+        replayed: { lsn: '0/4DCD0F8', at: null, timeline: 2 },
+        walEndsAtLsn: '0/A000000',
+        segmentBytes: SEGMENT_BYTES,
+        histories: { 5: [left(1, 3.5), left(2, 5.1), left(3, 8.5)] },
+        damaged,
+      });
+      expect(problem?.reason).to.equal(reason);
+      expect(problem?.message).to.include(text);
+    });
+  }
 });

@@ -1,12 +1,15 @@
 /** Classifies the outcome of a recovery and explains it to the user. */
+import { contains, fromNumber, type Inventory } from '../archive/inventory';
 import {
   nameOfSegment,
-  nextSegment,
   parseSegment,
   segmentBefore,
   segmentStart,
+  type Segment,
 } from '../archive/wal-files';
+import { segmentsOnWay } from '../archive/way';
 import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
+import { lineageOf, type Histories } from '../replication/timelines';
 import { advance, lossHint } from './later-wal';
 import { isoTime, type RecoveryLog } from './recovery-log';
 import { describeTarget, type RestorePoint, type RestoreTarget } from './target';
@@ -54,6 +57,9 @@ export interface RecoverySeen {
   /** As in `ReplayRange`. */
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
+  readonly histories?: Histories;
+  /** Segments that the archive withheld because they failed verification. */
+  readonly damaged?: Inventory;
 }
 
 export function concludeRecovery(seen: RecoverySeen): Recovery {
@@ -210,14 +216,40 @@ const isEarly = ({ walEndsAtLsn, segmentBytes }: RecoverySeen, { lsn }: Restored
   lsn !== null &&
   segmentBefore(lsn, segmentBytes) < segmentBefore(walEndsAtLsn, segmentBytes);
 
+/** The segment after the last one that was read, which may be on a later timeline. */
+function nextNeeded(seen: RecoverySeen, { lsn }: RestoredTo): Segment | null {
+  const { log, target, segmentBytes, histories = {} } = seen;
+  const last = parseSegment(log.lastRestored ?? '', segmentBytes);
+  const lineage =
+    typeof target.timeline === 'number' ? lineageOf(target.timeline, histories) : null;
+  if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
+  const way = segmentsOnWay(lineage, segmentBytes);
+  if (last !== null) return firstFrom(way, last.number + 1);
+  // Only the backup's own WAL was read, so the archive did not supply the backup's last segment.
+  return lsn === null ? null : firstFrom(way, segmentBefore(lsn, segmentBytes));
+}
+
+function firstFrom(way: Inventory, number: number): Segment | null {
+  const [range] = fromNumber(way, number);
+  return range === undefined ? null : { timeline: range.timeline, number: range.from };
+}
+
 function missing(
-  { log, segmentBytes }: RecoverySeen,
+  seen: RecoverySeen,
   restoredTo: RestoredTo,
   what = 'WAL before the target',
 ): RecoveryProblem {
-  const last = log.lastRestored === null ? null : parseSegment(log.lastRestored, segmentBytes);
-  const next = last === null ? null : nameOfSegment(nextSegment(last), segmentBytes);
-  const file = next === null ? '' : `; the next file would be ${next}`;
+  const next = nextNeeded(seen, restoredTo);
+  const name = next === null ? '' : nameOfSegment(next, seen.segmentBytes);
+  if (next !== null && contains(seen.damaged ?? [], next)) {
+    return {
+      reason: 'WalDamaged',
+      message:
+        `could not replay ${what}: archived file ${name} is damaged. Recovery got ${reached(restoredTo)}. ` +
+        'Restore from another copy of the archive, or choose an earlier target',
+    };
+  }
+  const file = next === null ? '' : `; the next file would be ${name}`;
   return {
     reason: 'WalMissing',
     message:

@@ -14,7 +14,7 @@ import { compareWithManifest } from '../backup/verify';
 import { CopiedWal } from './copied-wal';
 import { type RestorePlan } from './plan';
 import { openScratch, type Scratch } from './scratch';
-import { type ThrowawayOptions } from './throwaway';
+import { type RecoveryOrder, type ThrowawayOptions } from './throwaway';
 
 export interface CopyPlace {
   /**
@@ -25,7 +25,7 @@ export interface CopyPlace {
   readonly runDirectory: string;
   readonly walCommand: string;
   readonly binDirectory: string;
-  readonly archive: Pick<Archive, 'recoverySource'>;
+  readonly archive: Pick<Archive, 'recoverySource' | 'damaged'>;
   readonly log: Log;
 }
 
@@ -33,6 +33,7 @@ export interface CopyPlace {
 export interface Copy {
   readonly options: ThrowawayOptions;
   readonly restoreCommand: string;
+  readonly inspectArchive: NonNullable<RecoveryOrder['inspectArchive']>;
   /** Unpacks the backup into the data directory. */
   readonly materialise: (signal: AbortSignal, say: (words: string) => void) => Promise<void>;
 }
@@ -71,6 +72,7 @@ export async function withCopy<T>(
     return await work({
       options: { scratch, socketDirectory, binDirectory, log },
       restoreCommand: source.restoreCommand,
+      inspectArchive: () => ({ histories: plan.wal.histories, damaged: place.archive.damaged() }),
       materialise: async (signal, onProgress) => {
         await materialise(lease.chain, scratch.dataDirectory, {
           binDirectory,

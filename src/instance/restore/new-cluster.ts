@@ -163,7 +163,7 @@ async function restoreWith(backup: string, plan: RestorePlan, attempt: Attempt):
   try {
     await copied.prepareAll();
     const recovery = await archive.serving({ socket, segments, prepare }, async () => {
-      return await server.recover(recoveryOrder(plan, socket, options), signal);
+      return await server.recover(recoveryOrder(plan, socket, attempt), signal);
     });
     if (recovery.problem === null) await server.keep();
     else await server.remove();
@@ -204,9 +204,9 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
 }
 
 function recoveryOrder(
-  { target, walEndsAtLsn, openEndLsn, isBehindAll }: RestorePlan,
+  { target, walEndsAtLsn, openEndLsn, isBehindAll, wal }: RestorePlan,
   socket: string,
-  { machine, parameters, onProgress }: NewClusterOptions,
+  { archive, options: { machine, parameters, onProgress } }: Attempt,
 ): RecoveryOrder {
   return {
     target: { ...target, action: 'promote' },
@@ -215,6 +215,7 @@ function recoveryOrder(
     isBehindAll,
     parameters,
     isKept: true,
+    inspectArchive: () => ({ histories: wal.histories, damaged: archive.damaged() }),
     restoreCommand: `exec ${machine.wal.command} ${socket} recover "%f" "%p"`,
     onProgress: (progress) => onProgress(words(progress)),
   };

@@ -9,6 +9,8 @@ import {
   type RestorableArchive,
   type RestoreRequest,
 } from '../../core/archive/choose-backup';
+import { fromNumber, type Inventory } from '../../core/archive/inventory';
+import { segmentAt } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
@@ -17,6 +19,7 @@ import {
   type Chosen,
   type EvidencedArchive,
 } from '../../core/restore/later-wal';
+import { damageNote } from '../../core/restore/lost-wal';
 import { replayRange } from '../../core/restore/replay-range';
 import { describeTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RecoveryWal } from '../archive/recovery-source';
@@ -53,7 +56,10 @@ export interface RestorePlan {
 }
 
 export interface RestoreSources {
-  readonly archive: { contents(): Promise<Omit<EvidencedArchive, 'backups'> | null> };
+  readonly archive: {
+    contents(): Promise<Omit<EvidencedArchive, 'backups'> | null>;
+    damaged?(): Inventory;
+  };
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
   /** If absent, the WAL is not searched for the target beforehand. */
   readonly records?: WalReader;
@@ -68,8 +74,9 @@ export interface RestoreSources {
  */
 export async function planRestore(
   request: RestoreRequest,
-  { archive, catalogue, records, completeUntilMs = null }: RestoreSources,
+  sources: RestoreSources,
 ): Promise<RestorePlan> {
+  const { archive, catalogue } = sources;
   const [contents, { backups }] = [await archive.contents(), await catalogue.list()];
   if (contents === null) {
     const message = 'the instance manager does not know its database yet: try again';
@@ -77,6 +84,23 @@ export async function planRestore(
   }
   const evidence = [...(contents.evidence ?? []), ...evidenceOfBackups(backups)];
   const world = { ...contents, backups: baseBackupsOf(backups), evidence };
+  try {
+    return await planWithin(world, request, sources);
+  } catch (error) {
+    if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
+    // Read only now, because the search for the target may have discovered the damage.
+    const damaged = archive.damaged?.() ?? [];
+    const starts = world.backups.map(({ startLsn }) => segmentAt(startLsn, world.segmentBytes));
+    const note = damageNote(fromNumber(damaged, Math.min(...starts)), world.segmentBytes);
+    throw note === '' ? error : new OperatingError('refused', error.code, error.message + note);
+  }
+}
+
+async function planWithin(
+  world: EvidencedArchive,
+  request: RestoreRequest,
+  { records, completeUntilMs = null }: RestoreSources,
+): Promise<RestorePlan> {
   const choice = choose(request, world);
   const { kind } = request.target.point;
   if (kind === 'latest') requireAllWal(request, choice, world);

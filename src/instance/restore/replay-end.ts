@@ -2,19 +2,28 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
+import { fromNumber } from '../../core/archive/inventory';
 import { segmentBefore } from '../../core/archive/wal-files';
 import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
 import { lossHint } from '../../core/restore/later-wal';
+import { damageNote } from '../../core/restore/lost-wal';
 import { type RestoreProgress } from '../../core/restore/task';
+import { type Archive } from '../archive/archive';
 import { dataDirectory } from '../volume/volume';
 import { readRestoreNote } from './in-place';
+
+interface Place {
+  readonly volume: string;
+  readonly binDirectory: string;
+  readonly archive: Pick<Archive, 'damaged'>;
+}
 
 /**
  * `timeline` is the one that the promoted copy started. Its history file records where replay ended,
  * whereas pg_last_wal_replay_lsn() does not survive a restart.
  */
 export async function findEarlyEnd(
-  { volume, binDirectory }: { readonly volume: string; readonly binDirectory: string },
+  { volume, binDirectory, archive }: Place,
   timeline: number | null,
 ): Promise<Pick<RestoreProgress, 'state' | 'remark'> | null> {
   const note = await readRestoreNote(volume);
@@ -26,8 +35,9 @@ export async function findEarlyEnd(
   if (end.endLsn === note.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
   if (segmentBefore(end.endLsn, bytes) >= segmentBefore(note.walEndsAtLsn, bytes)) return null;
+  const damaged = fromNumber(archive.damaged(), segmentBefore(end.endLsn, bytes));
   const remark =
     `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +
-    `${note.walEndsAtLsn}. ${lossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
+    `${note.walEndsAtLsn}${damageNote(damaged, bytes)}. ${lossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
   return { state: 'ended', remark };
 }

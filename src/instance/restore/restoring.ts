@@ -27,7 +27,7 @@ import { INVALID_DATABASES, OBSERVE_RECOVERY, type RecoveryRow } from './recover
 import { type Worker } from '../workers/worker';
 
 export interface RestoringOptions {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'askedLsn'>;
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'askedLsn' | 'damaged'>;
   /** A scratch directory for the segments that are searched. */
   readonly scratch: string;
   readonly binDirectory: string;

@@ -139,6 +139,7 @@ export class SourceArchive {
     return [
       ...corrupt
         .flatMap((name) => parseStoredFile(name)?.file ?? [])
+        .filter((file) => !this.#store.has(file))
         .map((file) =>
           evidenceOfFile(file, `${renderWalFile(file)} is corrupt`, SEGMENT_BYTES_DEFAULT),
         ),
@@ -146,6 +147,11 @@ export class SourceArchive {
         .filter(({ file }) => file.kind !== 'segment')
         .map(({ file }) => evidenceOfFile(file, `the archive lists ${renderWalFile(file)}`, 0)),
     ];
+  }
+
+  /** Segments that failed verification and have not been replaced. */
+  damaged(): Inventory {
+    return this.#store.losses.segments('damaged');
   }
 
   /** Extracts a file to `path`. Returns false if it is not in the archive. */

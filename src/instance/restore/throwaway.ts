@@ -66,6 +66,8 @@ export interface RecoveryOrder {
   readonly walEndsAtLsn: Lsn | null;
   /** As in `ReplayRange`. */
   readonly openEndLsn?: Lsn | null;
+  /** Called after recovery, to explain why it ended early. */
+  readonly inspectArchive?: () => Pick<RecoverySeen, 'histories' | 'damaged'>;
   /** As in `RestorePlan`. */
   readonly isBehindAll?: boolean;
   readonly onProgress?: (progress: RecoveryProgress) => void;
@@ -243,7 +245,8 @@ export class Throwaway {
       signal.throwIfAborted();
       if (end !== 'exited') await sleep(LOG_SETTLES_MS);
       const { target, walEndsAtLsn, openEndLsn = null } = order;
-      return { end, log: this.#log, target, replayed, walEndsAtLsn, openEndLsn, segmentBytes };
+      const wal = { walEndsAtLsn, openEndLsn, segmentBytes, ...order.inspectArchive?.() };
+      return { end, log: this.#log, target, replayed, ...wal };
     } finally {
       signal.removeEventListener('abort', callOff);
     }

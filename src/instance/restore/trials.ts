@@ -33,7 +33,7 @@ import { type RecoveryOrder } from './throwaway';
 import { lookingIntoWal } from './wal-records';
 
 export interface TrialRestoresOptions extends CopyPlace {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'database'>;
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'database' | 'damaged'>;
   readonly backups: Pick<Backups, 'catalogue'>;
   readonly remote: Omit<RemoteSourceOptions, 'room' | 'archive' | 'log'>;
   /** Where a preview listens. */
@@ -50,7 +50,7 @@ interface UnderWay {
 
 /** The backups and WAL to restore from, either local or downloaded from the off-site store. */
 interface Source {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource'>;
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'damaged'>;
   readonly catalogue: BackupCatalogue;
 }
 
@@ -279,9 +279,17 @@ export class TrialRestores {
   #recoveryOf(order: TrialOrder, { plan, copy }: Omit<Attempt, 'backup'>): RecoveryOrder {
     const say = this.#telling(order);
     const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
-    const { restoreCommand } = copy;
+    const { restoreCommand, inspectArchive } = copy;
     const onProgress: RecoveryOrder['onProgress'] = ({ lsn }) => say(`replayed up to ${lsn}`);
-    return { target, walEndsAtLsn, openEndLsn, isBehindAll, restoreCommand, onProgress };
+    return {
+      target,
+      walEndsAtLsn,
+      openEndLsn,
+      isBehindAll,
+      restoreCommand,
+      inspectArchive,
+      onProgress,
+    };
   }
 
   #telling(order: TrialOrder): (words: string) => void {
