@@ -171,9 +171,14 @@ describeInTurn(3, 'a restore to latest', function () {
   });
 
   it('does not report success in place if replay ends early', async () => {
+    // The pause keeps the scrub from finding the damage before replay does.
+    server.leader.archivePauseMs = 600_000;
+    await server.leader.until('pg1', ({ archive }) => archive?.pausedLeftMs != null);
     truncateSync(find(ownArchive, third), 99);
     const { restored } = await server.restore(server.wish({ latest: true }));
+    server.leader.archivePauseMs = null;
     expect(restored?.state).to.equal('ended');
+    expect(restored?.remark).to.include(`damaged WAL (segment ${third})`);
     const wish = server.wish(suggestedTarget(restored?.remark));
     expect((await server.restore(wish)).restored?.state).to.equal('reached');
     await server.accept(wish);

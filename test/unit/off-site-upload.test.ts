@@ -76,6 +76,22 @@ describe('off-site uploads', () => {
     other.dispose();
   });
 
+  it('skip a damaged local segment and upload its replacement', async () => {
+    server.stop();
+    await server.completeSegment(2);
+    const { stored, path } = [...server.archive.paths()][1]!;
+    const intact = readFileSync(path);
+    writeFileSync(path, randomBytes(intact.length));
+    await server.completeSegment(3);
+    server.start(store, [KEY]);
+    await server.until((report) => report.store?.obstacle?.reason === 'WalMissing');
+    expect(store.names(new RegExp(stored.hash))).to.deep.equal([]);
+    writeFileSync(`${server.directory}/intact`, intact);
+    await server.archive.put(stored.file, `${server.directory}/intact`);
+    await server.untilCurrent();
+    expect(Object.values(await contents(KEY)).includes(intact.toString('latin1'))).to.equal(true);
+  });
+
   describe('damaged objects', () => {
     const damage = (pattern: RegExp, change: (bytes: Buffer) => Buffer): string => {
       const name = store.names(pattern)[0]!;
@@ -455,22 +471,6 @@ describe('off-site uploads', () => {
 });
 
 describe('a long off-site transfer', () => {
-  it('skip a damaged local segment and upload its replacement', async () => {
-    server.stop();
-    await server.completeSegment(2);
-    const { stored, path } = [...server.archive.paths()][1]!;
-    const intact = readFileSync(path);
-    writeFileSync(path, randomBytes(intact.length));
-    await server.completeSegment(3);
-    server.start(store, [KEY]);
-    await server.until((report) => report.store?.obstacle?.reason === 'WalMissing');
-    expect(store.names(new RegExp(stored.hash))).to.deep.equal([]);
-    writeFileSync(`${server.directory}/intact`, intact);
-    await server.archive.put(stored.file, `${server.directory}/intact`);
-    await server.untilCurrent();
-    expect(Object.values(await contents(KEY)).includes(intact.toString('latin1'))).to.equal(true);
-  });
-
   it('succeeds while data is stored, and reports a later failure in the next run', async () => {
     let stored: (() => void) | undefined;
     let fail: ((error: Error) => void) | undefined;
