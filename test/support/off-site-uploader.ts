@@ -111,6 +111,7 @@ export class Uploader {
   readonly backups = new Map<string, { description: Buffer; data: Buffer; sha256: string }>();
   clusterUid = 'first';
   drill: DrillSuspects | undefined;
+  repairedAtMs = 0;
   keep: number | null = null;
   primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: Histories = {};
@@ -142,6 +143,7 @@ export class Uploader {
       archive: this.#local,
       backups: {
         listed: [],
+        wasIntactAfter: (_, atMs) => Promise.resolve(this.repairedAtMs > atMs),
         ids: () => [...this.backups.keys()],
         files: async (id) => {
           const { data, sha256 } = this.backups.get(id)!;

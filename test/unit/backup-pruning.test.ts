@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { lackingFiles } from '../../src/core/archive/lacking-files';
 import { SEGMENT_BYTES_DEFAULT as segmentBytes } from '../../src/core/archive/wal-files';
 import { backupVerdicts, walFloors } from '../../src/core/retention/pruning';
+import { successorsOf, withInheritedDamage } from '../../src/core/backup/damage';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type RetentionSpec } from '../../src/core/spec/spec';
 import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
@@ -31,9 +32,36 @@ const dump = (id: string, at: number, changes: Partial<BackupSummary> = {}): Bac
 const snapshot = (id: string, at: number, changes: Partial<BackupSummary> = {}): BackupSummary =>
   base(id, at, { method: 'snapshot', format: 'plain', ...changes });
 const DAMAGED = { verification: { at: time(0), problem: 'a byte is wrong' } };
+const CORRUPT = { verification: { ...DAMAGED.verification, isCorrupt: true } } as const;
 const UNVERIFIED = { isUnverified: true } as const;
 
+describe('a chain of backups', () => {
+  const increments = [base('c', 3, { parent: 'b' }), base('d', 4, { parent: 'c' })];
+
+  it('inherits damage', () => {
+    const all = withInheritedDamage([base('b', 2, CORRUPT), ...increments, base('e', 5)]);
+    const inherited = 'depends on the damaged backup b';
+    expect(all.map(({ verification }) => verification?.problem)).to.deep.equal([
+      'a byte is wrong',
+      inherited,
+      inherited,
+      undefined,
+    ]);
+  });
+
+  it('is checked completely before it replaces an expired backup', () => {
+    const remaining = [base('b', 2), ...increments, dump('e', 5)];
+    expect(successorsOf(base('a', 1), remaining)).to.deep.equal(['b', 'c', 'd']);
+  });
+});
+
 describe('pruning', () => {
+  it('keeps the WAL of a copy that is awaiting repair', () => {
+    const world = { segmentBytes, inventory: archive([1, 0, 30]), histories: {} };
+    const backups = [base('a', 1, CORRUPT), base('b', 5)];
+    expect(walFloors({ ...world, backups }, null)[0]?.below).to.equal(1);
+  });
+
   const rows: readonly {
     readonly name: string;
     readonly rules: Partial<RetentionSpec>;
@@ -57,6 +85,18 @@ describe('pruning', () => {
         dump('d', 1, DAMAGED),
         dump('e', 2),
       ],
+      goes: [],
+    },
+    {
+      name: 'a corrupt copy stays for its repair until it would have expired anyway',
+      rules: { keep: 2 },
+      backups: [base('a', 1, CORRUPT), base('b', 2, CORRUPT), base('c', 3)],
+      goes: ['a'],
+    },
+    {
+      name: 'a corrupt copy and its incremental backup do not displace an intact backup',
+      rules: { keep: 1 },
+      backups: [base('a', 1), base('b', 2, CORRUPT), base('c', 3, { parent: 'b' })],
       goes: [],
     },
     {

@@ -15,6 +15,7 @@ import { createPeerServer } from '../../src/adapters/control/peer-server';
 import { inventoryOf } from '../../src/core/archive/inventory';
 import { type Backup } from '../../src/core/backup/backup';
 import { Backups } from '../../src/instance/backup/backups';
+import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFiles } from '../../src/instance/backup/list-files';
 import { parseFileList } from '../../src/instance/backup/parse-file-list';
 import { verifyBackup } from '../../src/instance/backup/verify';
@@ -65,6 +66,10 @@ class TestServer {
     return join(this.volume, systemIdentifier, 'backups', inner);
   }
 
+  worker(name: string): Worker {
+    return this.#start.args.find(([worker]) => worker.name === name)![0];
+  }
+
   /** Starts a run of one worker with changed settings. */
   wake(name: string, changes: Partial<Worker> = {}): void {
     const call = this.#start.getCalls().find(({ args }) => args[0].name === name)!;
@@ -72,8 +77,12 @@ class TestServer {
     call.returnValue.wake();
   }
 
-  async dump(id: string, count = 1, folder = 'data'): Promise<void> {
-    const at = '2020-01-01T00:00:00.000Z';
+  async dump(
+    id: string,
+    count = 1,
+    folder = 'data',
+    at = '2020-01-01T00:00:00.000Z',
+  ): Promise<void> {
     const backup: Backup = {
       ...({ method: 'dump', format: 'plain', compression: 'none' } as const),
       ...{ id, cluster: 'orders', server: 'pg2', systemIdentifier, postgresVersion: '17.6' },
@@ -90,8 +99,7 @@ class TestServer {
   }
 }
 
-describe('backup workers', function () {
-  this.timeout(30_000);
+describe('backup workers', () => {
   let own: TestServer;
   let peer: TestServer;
   let server: Server;
@@ -136,6 +144,7 @@ describe('backup workers', function () {
   it('report a failed copy until it succeeds, and copy the other backups', async () => {
     await peer.dump('a');
     await peer.dump('b');
+    sinon.stub(peer.backups, 'suspect');
     writeFileSync(peer.path('a/data/0'), 'wrong');
     await own.backups.lookAfter();
     await until(() =>
@@ -149,12 +158,21 @@ describe('backup workers', function () {
   it('report a hung copy, and copy the other backups before retrying it', async () => {
     await peer.dump('a');
     await peer.dump('b');
-    sinon
+    const hang = sinon
       .stub(peer.backups, 'openFile')
       .callThrough()
       .withArgs('a', 'data/0')
       .callsFake(() => Promise.resolve({ bytes: 5, stream: new PassThrough() }));
-    own.wake('backup-copy', { stallAfterMs: 300, maxBackoffMs: 1 });
+    const original = { ...own.worker('backup-copy') };
+    // Report progress until the hang, so that a slow machine does not count as a stall.
+    const run: Worker['run'] = async (work) => {
+      const hangs = hang.callCount;
+      const ticks = setInterval(() => {
+        if (hang.callCount === hangs) work.progress();
+      }, 10);
+      await original.run(work).finally(() => clearInterval(ticks));
+    };
+    own.wake('backup-copy', { run, stallAfterMs: 300, maxBackoffMs: 1 });
     own.wake('backup-discovery');
     await until(() =>
       expect([own.ids, own.failures]).to.deep.equal([['b'], ['backup-copy: WorkerStalled']]),
@@ -194,6 +212,80 @@ describe('backup workers', function () {
     for (let n = 0; n < 300; n += 1) {
       expect(readFileSync(own.path(`a/${folder}${n}`), 'utf8')).to.equal(`row ${n}`);
     }
+  });
+
+  describe('with a damaged copy', () => {
+    const rows = (): readonly string[] =>
+      [0, 1].map((n) => readFileSync(own.path(`a/data/${n}`), 'utf8'));
+    const damage = ({ backups }: TestServer): unknown =>
+      backups.report().backups[0]?.verification?.problem;
+    const MISMATCH = 'damaged: data/1 does not match its checksum';
+
+    beforeEach(async () => {
+      await peer.dump('a', 2);
+      await own.backups.lookAfter();
+      writeFileSync(own.path('a/data/1'), 'wrong');
+    });
+
+    it('record and report the damage until a peer repairs it', async () => {
+      own.backups.know(['down']);
+      own.backups.suspect('a');
+      await until(() => expect(own.failures).to.deep.equal(['backup-verification: BackupDamaged']));
+      expect([own.ids, damage(own)]).to.deep.equal([[], MISMATCH]);
+      const stored = await BackupCatalogue.view({ volume: own.volume, systemIdentifier }).get('a');
+      expect(stored.verification?.problem).to.equal(MISMATCH);
+      own.backups.know(['down', 'pg2']);
+      await own.backups.lookAfter();
+      own.wake('backup-verification');
+      await until(() => expect(own.failures).to.deep.equal([]));
+      expect([own.ids, rows()]).to.deep.equal([['a'], ['row 0', 'row 1']]);
+    });
+
+    for (const path of ['data', 'data/0', 'files.json']) {
+      it(`repair a copy that lacks ${path}`, async () => {
+        rmSync(own.path(`a/${path}`), { recursive: true });
+        expect(await own.backups.ensureIntact('a', signal)).to.equal(true);
+        expect(rows()).to.deep.equal(['row 0', 'row 1']);
+        expect(await own.backups.files('a')).to.deep.equal(await peer.backups.files('a'));
+      });
+    }
+
+    it('keep the copy if the replacement is damaged too, which the sender records', async () => {
+      writeFileSync(peer.path('a/data/1'), 'worse');
+      expect(await own.backups.ensureIntact('a', signal)).to.equal(false);
+      expect(rows()).to.deep.equal(['row 0', 'wrong']);
+      await until(() => expect(damage(peer)).to.equal(MISMATCH));
+    });
+
+    it('do not condemn an intact copy after a cancellation or a false suspicion', async () => {
+      const result = await peer.backups.ensureIntact('a', AbortSignal.abort()).catch(String);
+      expect(result).to.include('AbortError');
+      expect(damage(peer)).to.equal(undefined);
+      peer.backups.suspect('a');
+      await until(async () => expect(await peer.backups.wasIntactAfter('a', 0)).to.equal(true));
+      expect(peer.ids).to.deep.equal(['a']);
+    });
+
+    it('do not delete the last intact backup in favor of an unchecked one', async () => {
+      await own.dump('0', 1, 'data', '2019-01-01T00:00:00.000Z');
+      own.backups.know([]);
+      const rules = { keep: 1, maxAgeMs: null };
+      own.backups.guide({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
+      await own.backups.lookAfter();
+      expect(own.ids).to.deep.equal(['0']);
+      own.backups.know(['pg2']);
+      await own.backups.lookAfter();
+      await own.backups.lookAfter();
+      expect([own.ids, rows()]).to.deep.equal([['a'], ['row 0', 'row 1']]);
+    });
+
+    it('refuse a load, even if the damage cannot be written to the volume', async () => {
+      own.backups.know([]);
+      mkdirSync(own.path('a/damaged.json.new'));
+      own.backups.load({ id: 'l1', backup: 'a', database: 'app', replace: true });
+      await until(() => expect(own.backups.report().load?.words).to.include(MISMATCH));
+      expect(own.ids).to.deep.equal([]);
+    });
   });
 
   it('verify many files with few processes', async () => {

@@ -350,7 +350,7 @@ const RESTORES: readonly Case[] = [
     name: 'a point is asked for',
     situation: restoring({ wanted: ORDER }),
     rule: 'restore-look',
-    because: /pg1 looks how to restore to 2026-01-01T00:00:00Z/,
+    because: /pg1 is verifying the backup and WAL needed to restore to 2026-01-01T00:00:00Z/,
   },
   {
     name: 'the archive does not lead there',

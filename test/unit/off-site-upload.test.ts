@@ -327,6 +327,17 @@ describe('off-site uploads', () => {
       expect(later.store?.warnings.join()).to.include('000003Z is damaged');
     });
 
+    it('uploads a damaged backup after its repair', async () => {
+      const data = randomBytes(100);
+      const id = server.backUp(2, data);
+      data[0]! ^= 1;
+      await server.until(({ problem }) => problem?.reason === 'BackupDamaged');
+      data[0]! ^= 1;
+      server.repairedAtMs = performance.now();
+      await server.until(({ backups }) => backups === 2);
+      expect(await hasBackup(id, data)).to.equal(true);
+    });
+
     it('limits the parts in flight, and uploads WAL while they hang', async () => {
       store.intercept = (_, name) => name.includes('/backups/') && new Promise(() => undefined);
       const id = server.backUp(2, Buffer.alloc((CONCURRENT_PARTS + 2) * PART_BYTES));

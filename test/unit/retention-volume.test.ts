@@ -337,7 +337,7 @@ describe('retention on an archive volume', () => {
 
   describe('beside a peer', () => {
     /** What `own` knows and does of the backups of `peer`. */
-    function backupsOf(own: Volume, peer: Volume): Backups {
+    function backupsOf(own: Volume, peer: Volume, failing = ''): Backups {
       const theirs = new Backups({ ...options(peer), peers: NO_PEERS, wal: peer });
       theirs.use(SYSTEM);
       const peers: BackupSources = {
@@ -348,6 +348,7 @@ describe('retention on an archive volume', () => {
         filesOfBackup: async (_, id) => await theirs.files(id),
         openBackupFile: async (_, { id, path }) => {
           asked.push(`${id}/${path}`);
+          if (`${id}/${path}` === failing) throw new Error('connection reset');
           const opened = await theirs.openFile(id, path);
           if (opened === null) throw new Error('there is no such file');
           return opened.stream;
@@ -411,8 +412,7 @@ describe('retention on an archive volume', () => {
       const [own, peer] = [await volume(), await four()];
       await own.backup('e', 9);
       await peer.backup('f', 10, { parent: 'd' });
-      rmSync(join(peer.path, SYSTEM, 'backups/f/data/PG_VERSION'));
-      const backups = backupsOf(own, peer);
+      const backups = backupsOf(own, peer, 'f/data/PG_VERSION');
       await backups.lookAfter();
       expect(own.folders).to.deep.equal(['c', 'd', 'e']);
       asked.splice(0);

@@ -81,6 +81,8 @@ export interface Verification {
   readonly problem: string | null;
   /** What verification skipped, and why. Absent if nothing was skipped. */
   readonly partly?: string;
+  /** The copy no longer matches its checksums, and can be repaired from a peer's copy. */
+  readonly isCorrupt?: true;
 }
 
 /** A backup in the catalogue of one archive volume. */

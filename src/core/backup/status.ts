@@ -45,7 +45,9 @@ export function backupsOf({ servers }: View): readonly BackupStatus[] {
     if (first === undefined) return [];
     const { verification: _, ...summary } = first.backup;
     const fates = new Set(those.flatMap(({ backup }) => backup.retention ?? []));
-    const verified = those.flatMap(({ backup }) => backup.verification?.at ?? []);
+    const verified = those.flatMap(({ backup }) =>
+      backup.verification?.problem === null ? backup.verification.at : [],
+    );
     const wrong = those.find(({ backup }) => backup.verification?.problem != null);
     const partly = those.find(({ backup }) => backup.verification?.partly !== undefined);
     const unconfirmed = those.filter(

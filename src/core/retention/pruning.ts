@@ -12,6 +12,7 @@ import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec } from '../spec/spec';
 import { newestLineage, type Histories } from '../replication/timelines';
 import { isOfDataDirectory } from '../backup/backup';
+import { asRepaired, isCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/task';
 
 export interface KeptArchive extends Omit<ArchiveContents, 'backups'> {
@@ -27,6 +28,22 @@ export const hasRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
  * read.
  */
 export function backupVerdicts(
+  archive: KeptArchive,
+  inUse: readonly string[],
+  occasion: { readonly rules: RetentionSpec; readonly nowMs: number },
+): readonly BackupVerdict[] {
+  const verdicts = judgeAll(archive, inUse, occasion);
+  if (!archive.backups.some(isCorrupt)) return verdicts;
+  // A corrupt copy displaces no other backup, but stays for as long as it is worth repairing.
+  const repaired = judgeAll({ ...archive, backups: asRepaired(archive.backups) }, inUse, occasion);
+  return verdicts.map((each, index) =>
+    each.verdict === 'delete' && repaired[index]?.verdict === 'keep'
+      ? { id: each.id, verdict: 'keep', because: 'a damaged copy is awaiting repair' }
+      : each,
+  );
+}
+
+function judgeAll(
   archive: KeptArchive,
   inUse: readonly string[],
   { rules, nowMs }: { readonly rules: RetentionSpec; readonly nowMs: number },
@@ -57,7 +74,8 @@ export function walFloors(archive: KeptArchive, replayedLsn: Lsn | null): readon
   const contents = retained(archive);
   const reach = reachOf(contents, newestLineage(archive.histories));
   const isAnyUsable = reach.some(isUsable);
-  const verdicts = walMayGo(contents, { kept: contents.backups, isAnyUsable, maxAgeMs: null });
+  const kept = baseBackupsOf(asRepaired(archive.backups));
+  const verdicts = walMayGo(contents, { kept, isAnyUsable, maxAgeMs: null });
   if (replayedLsn === null) return verdicts;
   const needed = segmentAt(replayedLsn, archive.segmentBytes);
   const because = `this server has replayed WAL up to ${replayedLsn} only`;

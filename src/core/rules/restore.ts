@@ -105,7 +105,7 @@ export const restoreRules: readonly Rule[] = [
     because: ({ server, order }, view) =>
       server.report === null
         ? silenceOf(server, view)
-        : `${server.name} looks how to restore to ${describeTarget(order.target)}`,
+        : `${server.name} is verifying the backup and WAL needed to restore to ${describeTarget(order.target)}`,
   }),
   rule<Trial>({
     id: 'restore-accept',

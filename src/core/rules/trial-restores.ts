@@ -119,7 +119,10 @@ export const trialRules: readonly Rule[] = [
 const hasBackup = ({ report }: ServerView, { backup, target }: TrialTask['request']): boolean =>
   (report?.backups ?? []).some(
     (each) =>
-      each.method !== 'dump' && (backup ?? each.id) === each.id && isBefore(each, target.point),
+      each.method !== 'dump' &&
+      each.verification?.problem == null &&
+      (backup ?? each.id) === each.id &&
+      isBefore(each, target.point),
   );
 
 const knowsRemote = ({ report }: ServerView): boolean =>

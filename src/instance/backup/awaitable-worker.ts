@@ -31,11 +31,17 @@ export class AwaitableWorker {
 
   /**
    * Resolves after a run that started after this call, or when the worker is disabled. It does not
-   * reject, because the supervisor reports failures.
+   * reject, because the supervisor reports failures. `signal` ends the wait, but not the run.
    */
-  async runOnce(): Promise<void> {
+  async runOnce(signal?: AbortSignal): Promise<void> {
+    if (signal?.aborted === true) return;
     await new Promise<void>((resolve) => {
-      this.#waiting.push(resolve);
+      const finish = (): void => {
+        signal?.removeEventListener('abort', finish);
+        resolve();
+      };
+      signal?.addEventListener('abort', finish);
+      this.#waiting.push(finish);
       this.supervised.wake();
     });
   }

@@ -5,6 +5,7 @@
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
 import { type BackupOrder } from '../../core/backup/backup';
+import { withInheritedDamage } from '../../core/backup/damage';
 import { type LoadOrder } from '../../core/backup/load';
 import { summaryOf, type BackupSummary, type BackupWork } from '../../core/backup/task';
 import { type ListScope, type StoredList } from '../../core/backup/stored-list';
@@ -17,6 +18,7 @@ import { type Worker, type WorkerRun } from '../workers/worker';
 import { AwaitableWorker } from './awaitable-worker';
 import { BackupCatalogue, type Listing } from './catalogue';
 import { type OpenedFile } from './copies';
+import { BackupIntegrity } from './integrity';
 import { Loads } from './loads';
 import { PeerBackups, type BackupSources } from './peer-backups';
 import { Retention, type Guidance, type WalBeside } from '../retention/retention';
@@ -39,9 +41,15 @@ export interface BackupsOptions {
 interface Opened {
   readonly catalogue: BackupCatalogue;
   readonly peerBackups: PeerBackups;
+  readonly integrity: BackupIntegrity;
 }
 
-type Workers = Readonly<Record<'catalogue' | 'discovery' | 'retention' | 'copy', AwaitableWorker>>;
+type Workers = Readonly<
+  Record<
+    'catalogue' | 'discovery' | 'retention' | 'copy' | 'verification' | 'repair',
+    AwaitableWorker
+  >
+>;
 
 interface UnderWay {
   readonly id: string;
@@ -78,8 +86,18 @@ export class Backups {
   constructor(options: BackupsOptions) {
     this.#options = options;
     const { wal, log } = options;
-    this.#retention = new Retention({ wal, log, signal: this.#closed.signal });
-    this.#loads = new Loads({ ...options, catalogue: async () => await this.catalogue() });
+    this.#retention = new Retention({
+      wal,
+      log,
+      signal: this.#closed.signal,
+      checkNextSuccessor: async (expired, run) =>
+        await (await this.#open()).integrity.checkNextSuccessor(expired, run),
+    });
+    this.#loads = new Loads({
+      ...options,
+      catalogue: async () => await this.catalogue(),
+      ensureIntact: (id, signal) => this.ensureIntact(id, signal),
+    });
     this.#workers = this.#startWorkers();
   }
 
@@ -119,6 +137,34 @@ export class Backups {
     return await (await this.#open()).peerBackups.copies.open(id, path);
   }
 
+  // ── for readers of a backup ──────────────────────────────────────────────────────────────
+
+  /** Reports a failure that damage could explain. The checksums decide, in the background. */
+  suspect(id: string): void {
+    this.#open()
+      .then(({ integrity }) => integrity.suspect(id))
+      .then(() => this.#workers.verification.supervised.wake())
+      .catch((error: unknown) => {
+        this.#options.log.warn('Could not schedule a backup check', {
+          id,
+          error: messageOf(error),
+        });
+      });
+  }
+
+  /**
+   * Checks a backup and its ancestors, and waits for the repair of any damage. Returns false if
+   * damage remains. There is no time limit, because every byte is read.
+   */
+  async ensureIntact(id: string, signal: AbortSignal): Promise<boolean> {
+    const { integrity } = await this.#open();
+    return await integrity.checkChain(id, signal, () => this.#workers.repair.runOnce(signal));
+  }
+
+  async wasIntactAfter(id: string, atMs: number): Promise<boolean> {
+    return (await this.catalogue()).wasIntactAfter(id, atMs);
+  }
+
   // ── for the operator ─────────────────────────────────────────────────────────────────────
 
   /** Selects the database system. Incomplete backups left by a crash are discarded. */
@@ -131,7 +177,11 @@ export class Backups {
 
   report(): Pick<Report, 'backup' | 'backups' | 'load'> {
     const { work: load } = this.#loads;
-    return { backup: this.#work, backups: this.#listed.slice(-SHOWN_MAX), load };
+    return {
+      backup: this.#work,
+      backups: withInheritedDamage(this.#listed).slice(-SHOWN_MAX),
+      load,
+    };
   }
 
   load(order: LoadOrder | null): void {
@@ -206,8 +256,8 @@ export class Backups {
 
   /** Runs each worker once and waits for it. Retention frees disk space before copying starts. */
   async lookAfter(): Promise<void> {
-    const { catalogue, discovery, retention, copy } = this.#workers;
-    for (const worker of [catalogue, discovery, retention, copy]) await worker.runOnce();
+    const { catalogue, discovery, retention, repair, copy } = this.#workers;
+    for (const worker of [catalogue, discovery, retention, repair, copy]) await worker.runOnce();
   }
 
   #startWorkers(): Workers {
@@ -231,6 +281,16 @@ export class Backups {
         'backup-copy',
         (run) => this.#copy(run),
         () => this.#mayCopy,
+      ),
+      verification: start(
+        'backup-verification',
+        async (run) => await (await this.#open()).integrity.run(run),
+        () => !this.#options.wal.isPaused,
+      ),
+      repair: start(
+        'backup-repair',
+        async (run) => await (await this.#open()).peerBackups.repair(this.#others, run),
+        () => !this.#options.wal.isPaused,
       ),
     };
   }
@@ -302,10 +362,12 @@ export class Backups {
       // Open only once: opening deletes incomplete work, and would destroy operations in progress.
       const opened = BackupCatalogue.open({ volume, systemIdentifier }).then((catalogue) => ({
         catalogue,
+        integrity: new BackupIntegrity(catalogue, log, () => this.#look()),
         peerBackups: new PeerBackups(catalogue, {
           peers,
           log,
           onDiscovered: () => this.#workers.copy.supervised.wake(),
+          onSuspect: (id) => this.suspect(id),
           onCopied: () => this.#look(),
         }),
       }));

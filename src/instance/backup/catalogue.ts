@@ -9,6 +9,8 @@
  *         configuration/   settings and pg_hba.conf, readable without unpacking the backup
  *         unverified       present until the server that took the backup has verified it
  *         verified.json    result of the last verification
+ *         suspect          present while a comparison with the checksums is pending
+ *         damaged.json     present while the copy does not match its checksums
  *       incoming/          backups that are being written or deleted
  *
  * A backup is written in `incoming` and renamed once it is durable. It is moved back there before
@@ -21,7 +23,7 @@ import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/d
 import { type Backup, type CataloguedBackup, type Verification } from '../../core/backup/backup';
 import { parseBackup, parseVerification } from '../../core/backup/backup-json';
 import { isBackupId } from '../../core/backup/names';
-import { type StoredList } from '../../core/backup/stored-list';
+import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
 import { messageOf, OperatingError } from '../../core/errors';
 import { withVersion } from '../../core/format-version';
 import { parseFileList } from './parse-file-list';
@@ -34,6 +36,7 @@ export const FILES = 'files.json';
 export const MANIFEST = 'backup_manifest';
 export const UNVERIFIED = 'unverified';
 const VERIFIED = 'verified.json';
+const DAMAGED = 'damaged.json';
 const BACKUPS = 'backups';
 const INCOMING = 'incoming';
 const REMOVED = 'removed';
@@ -84,7 +87,13 @@ export class BackupCatalogue {
   readonly #removing = new Set<string>();
   readonly #working = new Set<string>();
   /** The paths of each backup that is being served, because a copy requests thousands of files. */
-  readonly #served = new Map<string, { paths: ReadonlySet<string>; expiry: NodeJS.Timeout }>();
+  readonly #served = new Map<
+    string,
+    { paths: ReadonlyMap<string, ListedFile>; expiry: NodeJS.Timeout }
+  >();
+  /** Damage that could not be written to the volume, by backup ID. */
+  readonly #unsavedDamage = new Map<string, Verification>();
+  readonly #intactAtMs = new Map<string, number>();
 
   /** Creates the directories and deletes incomplete work. Call once, before any other operation. */
   static async open(options: CatalogueOptions): Promise<BackupCatalogue> {
@@ -189,7 +198,9 @@ export class BackupCatalogue {
     const removed = this.#incoming(`${REMOVED}-${id}`);
     try {
       await rm(removed, { recursive: true, force: true });
-      await rename(this.#folder(id), removed);
+      await rename(this.folderOf(id), removed);
+      this.#unsavedDamage.delete(id);
+      this.#intactAtMs.delete(id);
       await this.#syncNames();
     } finally {
       this.#removing.delete(id);
@@ -239,40 +250,66 @@ export class BackupCatalogue {
       join(directory, DESCRIPTION),
       `${JSON.stringify(withVersion(backup), null, 2)}\n`,
     );
-    await rename(directory, this.#folder(backup.id));
+    await rename(directory, this.folderOf(backup.id));
     await this.#syncNames();
     return { ...backup, verification: null };
   }
 
   async noteVerification(id: string, verification: Verification): Promise<void> {
     const text = `${JSON.stringify(withVersion(verification), null, 2)}\n`;
-    await writeDurably(join(this.#folder(id), VERIFIED), text);
-    await rm(join(this.#folder(id), UNVERIFIED), { force: true });
+    await writeDurably(join(this.folderOf(id), VERIFIED), text);
+    await rm(join(this.folderOf(id), UNVERIFIED), { force: true });
+  }
+
+  /** Marks the copy as damaged. If the write fails, the mark lasts until this process exits. */
+  async noteDamage(id: string, cause: string): Promise<void> {
+    const at = new Date().toISOString();
+    const damage = { at, problem: `damaged: ${cause}`, isCorrupt: true } as const;
+    this.#unsavedDamage.set(id, damage);
+    this.#intactAtMs.delete(id);
+    await writeDurably(
+      join(this.folderOf(id), DAMAGED),
+      `${JSON.stringify(withVersion(damage))}\n`,
+    );
+    this.#unsavedDamage.delete(id);
+  }
+
+  /** Records that every file matches its checksum. A mark that reappears after a crash is harmless. */
+  async noteIntact(id: string): Promise<void> {
+    this.#intactAtMs.set(id, performance.now());
+    this.#unsavedDamage.delete(id);
+    this.#served.delete(id);
+    await rm(join(this.folderOf(id), DAMAGED), { force: true });
+  }
+
+  /** Whether the copy passed a check or was repaired after a time on the monotonic clock. */
+  wasIntactAfter(id: string, atMs: number): boolean {
+    return (this.#intactAtMs.get(id) ?? -Infinity) > atMs;
   }
 
   /** Reads the list of files that the backup must contain. */
   async listOf(id: string): Promise<StoredList> {
-    const text = await readText(join(this.#folder(id), FILES));
+    const text = await readText(join(this.folderOf(id), FILES));
     const list = text === null ? 'it is missing' : await parseFileList(text);
     if (typeof list !== 'string') return list;
     const message = `${FILES} of backup ${id} cannot be used: ${list}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
-  /** Whether `listOf` names a file. */
-  async lists(id: string, path: string): Promise<boolean> {
+  /** The entry of a file in `listOf`, or null if it has none. */
+  async entryOf(id: string, path: string): Promise<ListedFile | null> {
     let served = this.#served.get(id);
     if (served === undefined) {
-      const paths = new Set<string>();
+      const paths = new Map<string, ListedFile>();
       for (const file of (await this.listOf(id)).files) {
-        if (paths.add(file.path).size % PATHS_PER_TURN === 0) await nextTurn();
+        if (paths.set(file.path, file).size % PATHS_PER_TURN === 0) await nextTurn();
       }
       const expiry = setTimeout(() => this.#served.delete(id), FORGET_AFTER_MS).unref();
       served = { paths, expiry };
       this.#served.set(id, served);
     }
     served.expiry.refresh();
-    return served.paths.has(path);
+    return served.paths.get(path) ?? null;
   }
 
   async #prepare(): Promise<void> {
@@ -297,7 +334,7 @@ export class BackupCatalogue {
 
   async #read(id: string): Promise<CataloguedBackup | BrokenBackup> {
     try {
-      const text = await readText(join(this.#folder(id), DESCRIPTION));
+      const text = await readText(join(this.folderOf(id), DESCRIPTION));
       if (text === null) return { id, problem: `${DESCRIPTION} is missing` };
       const backup = parseBackup(text);
       if (typeof backup === 'string') return { id, problem: `${DESCRIPTION}: ${backup}` };
@@ -305,14 +342,21 @@ export class BackupCatalogue {
       if (backup.systemIdentifier !== this.systemIdentifier) {
         return { id, problem: `it is of another database, ${backup.systemIdentifier}` };
       }
+      const damage = this.#unsavedDamage.get(id) ?? (await this.#damageOf(id));
+      if (damage !== null) return { ...backup, verification: damage };
       // Read the marker first, because `noteVerification` removes it last.
-      const isUnverified = (await readText(join(this.#folder(id), UNVERIFIED))) !== null;
-      const verified = await readText(join(this.#folder(id), VERIFIED));
+      const isUnverified = (await readText(join(this.folderOf(id), UNVERIFIED))) !== null;
+      const verified = await readText(join(this.folderOf(id), VERIFIED));
       if (verified !== null) return { ...backup, verification: parseVerification(verified) };
       return { ...backup, verification: null, ...(isUnverified ? { isUnverified } : {}) };
     } catch (error) {
       return { id, problem: messageOf(error) };
     }
+  }
+
+  async #damageOf(id: string): Promise<Verification | null> {
+    const text = await readText(join(this.folderOf(id), DAMAGED));
+    return text === null ? null : parseVerification(text);
   }
 
   async #holding(
@@ -325,7 +369,7 @@ export class BackupCatalogue {
       // Acquire the lease before the lookup, so that the backup cannot be removed in between.
       this.#leases.set(id, (this.#leases.get(id) ?? 0) + 1);
       held.push(id);
-      return { backup: await this.get(id), directory: this.#folder(id) };
+      return { backup: await this.get(id), directory: this.folderOf(id) };
     };
     try {
       return { chain: await find(hold), release };
@@ -346,7 +390,7 @@ export class BackupCatalogue {
     await syncDirectory(join(this.#directory, INCOMING));
   }
 
-  #folder(id: string): string {
+  folderOf(id: string): string {
     demandId(id);
     return join(this.#directory, BACKUPS, id);
   }

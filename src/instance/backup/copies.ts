@@ -3,7 +3,7 @@
  * each file separately and keeps only verified data.
  */
 import { constants } from 'node:fs';
-import { mkdir, open, readFile, realpath } from 'node:fs/promises';
+import { mkdir, open, readFile, realpath, rename } from 'node:fs/promises';
 import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
@@ -22,6 +22,7 @@ import {
 } from '../../core/backup/stored-list';
 import { messageOf, OperatingError } from '../../core/errors';
 import { DESCRIPTION, FILES, type BackupCatalogue, type Lease } from './catalogue';
+import { compareFile, watchChecksum } from './checksums';
 import { hashFiles } from './list-files';
 import { parseFileList } from './parse-file-list';
 import { requireRoom } from './disk-space';
@@ -54,10 +55,17 @@ const READ_BYTES_MAX = 1024 * 1024;
 export class BackupCopies {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
+  readonly #onSuspect: (id: string) => void;
   /** The most recently queued copy, which the next one waits for. */
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(catalogue: BackupCatalogue, peers: BackupPeers) {
+  /** `onSuspect` is called if a local copy appears damaged while it is sent to a peer or off site. */
+  constructor(
+    catalogue: BackupCatalogue,
+    peers: BackupPeers,
+    onSuspect: (id: string) => void = () => undefined,
+  ) {
+    this.#onSuspect = onSuspect;
     this.#catalogue = catalogue;
     this.#peers = peers;
   }
@@ -72,6 +80,9 @@ export class BackupCopies {
       const signal = new AbortController().signal;
       const own = await hashFiles(directory, [FILES, DESCRIPTION], signal);
       return { directories, files: [...files, ...own.values()] };
+    } catch (error) {
+      this.#onSuspect(id);
+      throw error;
     } finally {
       lease.release();
     }
@@ -86,15 +97,64 @@ export class BackupCopies {
     const lease = await this.#catalogue.lease(id);
     try {
       const directory = lease.chain[0]?.directory ?? '';
-      const isListed =
-        [FILES, DESCRIPTION].includes(path) || (await this.#catalogue.lists(id, path));
-      const opened = isListed ? await openInside(directory, path) : null;
+      const opened = [FILES, DESCRIPTION].includes(path)
+        ? await openInside(directory, path)
+        : await this.#openListed(id, path);
       if (opened === null) lease.release();
       else opened.stream.once('close', () => lease.release());
       return opened;
     } catch (error) {
       lease.release();
       throw error;
+    }
+  }
+
+  async #openListed(id: string, path: string): Promise<OpenedFile | null> {
+    const file = await this.#catalogue.entryOf(id, path);
+    if (file === null) return null;
+    const opened = await openInside(this.#catalogue.folderOf(id), path);
+    const suspect = (): void => this.#onSuspect(id);
+    if (opened?.bytes !== file.bytes) suspect();
+    if (opened === null) return null;
+    return { ...opened, stream: watchChecksum(opened.stream, file.sha256, suspect) };
+  }
+
+  /**
+   * Replaces the damaged files of a local copy with a peer's. Each file is downloaded, verified and
+   * synced before it is renamed over the damaged one, and the copy is marked intact last. After a
+   * crash, the copy is therefore still marked as damaged and has lost nothing.
+   */
+  async repair(options: PullOptions): Promise<void> {
+    const { peer, id, signal, onProgress: progress = () => undefined } = options;
+    const folder = this.#catalogue.folderOf(id);
+    const { chain, release } = await this.#catalogue.lease(id);
+    try {
+      if ((await this.describe(peer, id, signal)).startedAt !== chain[0]?.backup.startedAt) {
+        throw damaged('the peer has a different backup with the same ID');
+      }
+      const signed = await this.#signedList(options);
+      await this.#catalogue.within('copy', id, async (staging) => {
+        const list = await this.#downloadList(staging, signed, options);
+        for (const path of list.directories) {
+          const created = await mkdir(join(folder, path), { recursive: true, mode: 0o700 });
+          if (created !== undefined) await syncDirectory(dirname(created));
+        }
+        const install = async (path: string): Promise<void> => {
+          await rename(join(staging, path), join(folder, path));
+          await syncDirectory(dirname(join(folder, path)));
+        };
+        for (const file of list.files) {
+          if ((await compareFile(folder, file, { signal, progress })) === null) continue;
+          const single = { directories: [], files: [file] };
+          await this.#requireSpace(single);
+          await this.#copyAll(staging, single, options);
+          await install(file.path);
+        }
+        await install(FILES);
+      });
+      await this.#catalogue.noteIntact(id);
+    } finally {
+      release();
     }
   }
 
@@ -119,13 +179,12 @@ export class BackupCopies {
   }
 
   async #pull(options: PullOptions): Promise<CataloguedBackup> {
-    const { peer, id, signal } = options;
+    const { id, signal } = options;
     const existing = await this.#catalogue.find(id);
     if (existing !== null) return existing;
     try {
       signal.throwIfAborted();
-      const list = parseStoredList(await this.#peers.listFiles(peer, id, signal));
-      if (typeof list === 'string') throw damaged(`its list of files cannot be used: ${list}`);
+      const list = await this.#signedList(options);
       return await this.#catalogue.within('copy', id, (directory) =>
         this.#fill(directory, list, options),
       );
@@ -142,24 +201,48 @@ export class BackupCopies {
     signed: StoredList,
     options: PullOptions,
   ): Promise<CataloguedBackup> {
-    const download = async (name: string): Promise<string> => {
-      const file = signed.files.find(({ path }) => path === name);
-      if (file === undefined) throw damaged(`${name} is not in its list of files`);
-      await this.#copyFile(directory, file, options);
-      return await readFile(join(directory, name), 'utf8');
-    };
     await this.#requireSpace(signed);
-    const backup = this.#parsed(options.id, await download(DESCRIPTION));
+    const backup = this.#parsed(
+      options.id,
+      await this.#download(DESCRIPTION, directory, signed, options),
+    );
     const parent = await this.#leaseParent(backup);
     try {
-      const list = await parseFileList(await download(FILES));
-      if (typeof list === 'string') throw damaged(`${FILES} cannot be used: ${list}`);
+      const list = await this.#downloadList(directory, signed, options);
       await this.#requireSpace(list);
       await this.#copyAll(directory, list, options);
       return await this.#catalogue.commit(directory, backup, null);
     } finally {
       parent?.release();
     }
+  }
+
+  async #signedList({ peer, id, signal }: PullOptions): Promise<StoredList> {
+    const list = parseStoredList(await this.#peers.listFiles(peer, id, signal));
+    if (typeof list === 'string') throw damaged(`its list of files cannot be used: ${list}`);
+    return list;
+  }
+
+  async #download(
+    name: string,
+    directory: string,
+    signed: StoredList,
+    options: PullOptions,
+  ): Promise<string> {
+    const file = signed.files.find(({ path }) => path === name);
+    if (file === undefined) throw damaged(`${name} is not in its list of files`);
+    await this.#copyFile(directory, file, options);
+    return await readFile(join(directory, name), 'utf8');
+  }
+
+  async #downloadList(
+    directory: string,
+    signed: StoredList,
+    options: PullOptions,
+  ): Promise<StoredList> {
+    const list = await parseFileList(await this.#download(FILES, directory, signed, options));
+    if (typeof list === 'string') throw damaged(`${FILES} cannot be used: ${list}`);
+    return list;
   }
 
   async #requireSpace({ files }: StoredList): Promise<void> {

@@ -1,7 +1,8 @@
 /** Executes orders to load a dump on the primary. Each order runs once, even if it fails. */
 import { type Log } from '../../adapters/log';
+import { describeDamage } from '../../core/backup/damage';
 import { type LoadOrder, type LoadWork } from '../../core/backup/load';
-import { messageOf } from '../../core/errors';
+import { messageOf, OperatingError } from '../../core/errors';
 import { type Machine } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
 import { type BackupCatalogue } from './catalogue';
@@ -11,6 +12,7 @@ export interface LoadsOptions {
   readonly machine: Machine;
   readonly binDirectory: string;
   readonly catalogue: () => Promise<BackupCatalogue>;
+  readonly ensureIntact: (id: string, signal: AbortSignal) => Promise<boolean>;
   readonly log: Log;
 }
 
@@ -37,6 +39,16 @@ export class Loads {
     this.#closed.abort();
   }
 
+  /** pg_restore would load altered rows from an uncompressed dump without an error. */
+  async #requireIntact(id: string): Promise<void> {
+    const { catalogue, ensureIntact } = this.#options;
+    if (await ensureIntact(id, this.#closed.signal)) return;
+    const damage = describeDamage([await (await catalogue()).get(id)]);
+    if (damage === null) return;
+    const message = `could not load the dump: ${damage}. Start a server that has an intact copy and retry, or load a different dump`;
+    throw new OperatingError('refused', 'BackupDamaged', message);
+  }
+
   async #carryOut(order: LoadOrder): Promise<void> {
     const { machine, binDirectory, catalogue, log } = this.#options;
     const { id, backup, database } = order;
@@ -46,6 +58,8 @@ export class Loads {
     log.info('Loading a dump begins', { backup, database });
     say('running', 'it begins');
     try {
+      say('running', 'verifying checksums');
+      await this.#requireIntact(backup);
       await loadDump(order, {
         catalogue: await catalogue(),
         machine,

@@ -2,6 +2,7 @@
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { within } from '../../adapters/time-limit';
+import { isCorrupt } from '../../core/backup/damage';
 import { summaryOf, type BackupSummary } from '../../core/backup/task';
 import { messageOf, OperatingError } from '../../core/errors';
 import { WORKER_FAILED } from '../../core/workers';
@@ -15,6 +16,7 @@ export interface PeerBackupsOptions {
   readonly peers: BackupSources;
   readonly onDiscovered: () => void;
   readonly onCopied: () => Promise<unknown>;
+  readonly onSuspect: (id: string) => void;
   readonly log: Log;
 }
 
@@ -38,10 +40,14 @@ export class PeerBackups {
     this.#catalogue = catalogue;
     this.#options = options;
     const { peers } = options;
-    this.copies = new BackupCopies(catalogue, {
-      listFiles: (peer, id, signal) => peers.filesOfBackup(peer, id, signal),
-      openFile: (peer, id, path, signal) => peers.openBackupFile(peer, { id, path }, signal),
-    });
+    this.copies = new BackupCopies(
+      catalogue,
+      {
+        listFiles: (peer, id, signal) => peers.filesOfBackup(peer, id, signal),
+        openFile: (peer, id, path, signal) => peers.openBackupFile(peer, { id, path }, signal),
+      },
+      options.onSuspect,
+    );
   }
 
   /** The backups that this server lacked at the last discovery, each listed once. */
@@ -83,6 +89,39 @@ export class PeerBackups {
       await this.#options.onCopied();
     }
     throwFirst([...failures.values()].flat());
+  }
+
+  /** Repairs each corrupt local copy from the first peer that can supply the damaged files. */
+  async repair(peers: readonly string[], run: WorkerRun): Promise<void> {
+    const failures: OperatingError[] = [];
+    for (const { id } of (await this.#catalogue.list()).backups.filter(isCorrupt)) {
+      failures.push(...(await this.#repairOne(id, peers, run)));
+    }
+    throwFirst(failures);
+  }
+
+  async #repairOne(
+    id: string,
+    peers: readonly string[],
+    { signal, progress }: WorkerRun,
+  ): Promise<readonly OperatingError[]> {
+    const failures: OperatingError[] = [];
+    for (const peer of peers) {
+      signal.throwIfAborted();
+      try {
+        const ids = await within(REQUEST_TIMEOUT_MS, [signal], (limit) =>
+          this.#options.peers.backupsOf(peer, this.#catalogue.systemIdentifier, limit),
+        );
+        if (!ids.includes(id)) continue;
+        await this.copies.repair({ peer, id, signal, onProgress: progress });
+        this.#options.log.info('Repaired a damaged backup from a peer', { id, peer });
+        await this.#options.onCopied();
+        return [];
+      } catch (error) {
+        failures.push(...unlessDown(`repair backup ${id} from ${peer}`, error));
+      }
+    }
+    return failures;
   }
 
   async #discoverAt(

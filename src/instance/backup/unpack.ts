@@ -71,7 +71,8 @@ export async function fillFromBackup(
   const [full, ...increments] = chain;
   const last = chain.at(-1);
   if (full === undefined || last === undefined) throw new Error('there is no backup to unpack');
-  const attempted = `unpacking backup ${last.backup.id} into ${directory}`;
+  const ancestors = last === full ? '' : ` and its ancestors back to ${full.backup.id}`;
+  const attempted = `unpacking backup ${last.backup.id}${ancestors} into ${directory}`;
   try {
     requireChain(chain);
     options.signal.throwIfAborted();

@@ -13,7 +13,7 @@ import { packed } from './packed-backup';
 
 export interface BackupUploadOptions {
   readonly location: Location;
-  readonly backups: Pick<Backups, 'files' | 'openFile'>;
+  readonly backups: Pick<Backups, 'files' | 'openFile' | 'wasIntactAfter'>;
   readonly localIds: () => readonly string[];
   readonly log: Log;
 }
@@ -23,6 +23,7 @@ export class BackupUpload {
   readonly #writer: ItemWriter;
   /** By backup id, the most recent failure last. */
   readonly #failures = new Map<string, OperatingError>();
+  readonly #attemptedAtMs = new Map<string, number>();
 
   constructor(options: BackupUploadOptions) {
     this.#options = options;
@@ -45,18 +46,27 @@ export class BackupUpload {
   }
 
   async run(work: TransferRun): Promise<void> {
+    await this.#forgetRepaired();
     const failed = [...this.#failures.keys()];
-    // Backups that failed go last, in case they hang. Damage is permanent, so it is not retried.
+    // Backups that failed go last, in case they hang. A damaged one waits for its repair.
     const due = this.missing
       .filter((id) => !this.#isDamaged(id))
       .toSorted((a, b) => failed.indexOf(a) - failed.indexOf(b));
     for (const id of due) {
       work.signal.throwIfAborted();
+      this.#attemptedAtMs.set(id, performance.now());
       await this.#upload(id, work).catch((error: unknown) => this.#recordFailure(id, error));
     }
     const { missing } = this;
     for (const id of this.#failures.keys()) if (!missing.includes(id)) this.#failures.delete(id);
     for (const [id, failure] of this.#failures) if (!this.#isSuperseded(id)) throw failure;
+  }
+
+  async #forgetRepaired(): Promise<void> {
+    for (const [id, atMs] of this.#attemptedAtMs) {
+      if (await this.#options.backups.wasIntactAfter(id, atMs)) this.#failures.delete(id);
+      if (!this.#failures.has(id)) this.#attemptedAtMs.delete(id);
+    }
   }
 
   async #upload(id: string, work: TransferRun): Promise<void> {

@@ -42,7 +42,7 @@ import { WalUpload } from './wal-upload';
 
 export interface SessionOptions {
   readonly archive: Pick<Archive, 'database' | 'isQuiet' | 'stored' | 'segmentInUse' | 'bring'>;
-  readonly backups: Pick<Backups, 'ids' | 'listed' | 'files' | 'openFile'>;
+  readonly backups: Pick<Backups, 'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter'>;
   /** A directory for temporary files. */
   readonly spoolDirectory: string;
   /** The interval between listings of a small store. */

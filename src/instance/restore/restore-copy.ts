@@ -49,7 +49,8 @@ export async function restoreCopy(
       onProgress('archiving what only this server has');
       await archiveTheRest(performer);
     }
-    const plan = await restoring.plan(order);
+    onProgress('checking the backup');
+    const plan = await restoring.plan(order, signal);
     const backup = plan.backups[0] ?? '';
     // Promote the copy for inspection. A paused recovery would hold the locks of transactions in
     // progress at the target, notably on a table that is about to be dropped.
@@ -69,6 +70,7 @@ export async function restoreCopy(
       await prepareRecovery(directory, settings);
       signal.throwIfAborted();
     } catch (error) {
+      restoring.recheck();
       await abandonFilling(dataVolume);
       throw error;
     } finally {

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { refuseForeignTablespaces } from '../../adapters/postgres/tablespaces';
+import { describeDamage } from '../../core/backup/damage';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type PostgresReport, type Report } from '../../core/protocol';
 import { RESTORE_NAMES } from '../../core/restore/in-place';
@@ -32,7 +33,7 @@ export interface RestoringOptions {
   readonly scratch: string;
   readonly binDirectory: string;
   readonly present: Pick<Present, 'archive'>;
-  readonly backups: Pick<Backups, 'catalogue' | 'lookAfter'>;
+  readonly backups: Pick<Backups, 'catalogue' | 'lookAfter' | 'ensureIntact'>;
   /** The data volume. */
   readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
@@ -52,6 +53,9 @@ export class Restoring implements Worker {
   readonly maxBackoffMs = WATCH_EVERY_MS;
   readonly #options: RestoringOptions;
   #asked: string | null = null;
+  #looking: AbortController | null = null;
+  /** The backup that passed its check, so that it is not read again during the downtime. */
+  #intact: { readonly id: string; readonly backup: string } | null = null;
   #prospect: RestoreProspect | null = null;
   #progress: RestoreProgress | null = null;
   /**
@@ -77,13 +81,54 @@ export class Restoring implements Worker {
   }
 
   ask(order: RestoreWish | null): void {
-    if (order === null || order.id === this.#asked) return;
-    this.#asked = order.id;
-    void this.#look(order);
+    if (order?.id === this.#asked) return;
+    this.#looking?.abort();
+    this.#asked = order?.id ?? null;
+    if (order === null || order.id === this.#prospect?.id) return;
+    this.#looking = new AbortController();
+    void this.#look(order, this.#looking.signal);
   }
 
-  /** Throws if the target is unreachable. */
-  async plan({ id, target, backup }: RestoreWish): Promise<RestorePlan> {
+  /** Makes the next plan check its backup again, after a failure that damage could explain. */
+  recheck(): void {
+    this.#intact = null;
+  }
+
+  /**
+   * Plans a restore from a backup that matches its checksums. A damaged copy is repaired or, failing
+   * that, skipped. Throws if the target is unreachable.
+   */
+  async plan(order: RestoreWish, signal: AbortSignal): Promise<RestorePlan> {
+    const { id } = order;
+    for (;;) {
+      signal.throwIfAborted();
+      const plan = await this.#choose(order).catch(async (error: unknown) => {
+        throw await this.#withDamage(error);
+      });
+      const backup = plan.backups[0] ?? '';
+      if (this.#intact?.id === id && this.#intact.backup === backup) return plan;
+      if (await this.#options.backups.ensureIntact(backup, signal)) {
+        this.#intact = { id, backup };
+        return plan;
+      }
+      this.#found = null;
+    }
+  }
+
+  /** Adds the damaged copy, which the planner ignores, to a refusal. */
+  async #withDamage(error: unknown): Promise<unknown> {
+    if (!(error instanceof OperatingError) || error.code !== 'TargetUnreachable') return error;
+    const catalogue = await this.#options.backups.catalogue();
+    const { backups } = await catalogue.list();
+    const damage = describeDamage(backups.filter(({ method }) => method !== 'dump'));
+    if (damage === null) return error;
+    // The cached plan may name the damaged backup.
+    this.#found = null;
+    const message = `${error.message}. Note that ${damage}. Start a server that has an intact copy and retry, or restore the off-site copy into a new cluster`;
+    return new OperatingError(error.kind, error.code, message, error);
+  }
+
+  async #choose({ id, target, backup }: RestoreWish): Promise<RestorePlan> {
     const { archive, backups, volume, scratch, binDirectory } = this.#options;
     for (const name of [RESTORE_NAMES.data, RESTORE_NAMES.before]) {
       await refuseForeignTablespaces(join(volume, name), `restoring to ${describeTarget(target)}`);
@@ -106,22 +151,27 @@ export class Restoring implements Worker {
     return plan;
   }
 
-  async #look(order: RestoreWish): Promise<void> {
+  async #look(order: RestoreWish, signal: AbortSignal): Promise<void> {
     const { id } = order;
     try {
       // A restored copy does not archive, and its own WAL is irrelevant.
       if (this.#options.restored() === null) await this.#options.present.archive();
-      const { backups, target, caveat } = await this.plan(order).catch(async (error: unknown) => {
-        if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
-        // The required backup may still have to be copied from a peer.
-        for (let looks = 0; looks < 2; looks += 1) await this.#options.backups.lookAfter();
-        return await this.plan(order);
-      });
+      const { backups, target, caveat } = await this.plan(order, signal).catch(
+        async (error: unknown) => {
+          signal.throwIfAborted();
+          if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
+          // The required backup may still have to be copied from a peer.
+          for (let looks = 0; looks < 2; looks += 1) await this.#options.backups.lookAfter();
+          return await this.plan(order, signal);
+        },
+      );
       await this.#requireRoom(backups[0] ?? '');
+      signal.throwIfAborted();
       const from = `from backup ${backups[0] ?? ''} along timeline ${target.timeline}`;
       const words = caveat === null ? from : `${from}; ${caveat}`;
       this.#prospect = { id, isPossible: true, words };
     } catch (error) {
+      if (signal.aborted) return;
       this.#prospect = { id, isPossible: false, words: messageOf(error) };
     }
     this.#options.onChange();

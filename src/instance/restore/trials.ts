@@ -19,7 +19,7 @@ import {
 } from '../../core/restore/trial';
 import { type Archive } from '../archive/archive';
 import { type Backups } from '../backup/backups';
-import { type BackupCatalogue } from '../backup/catalogue';
+import { type BackupCatalogue, type Lease } from '../backup/catalogue';
 import { findRoomTrouble } from '../backup/disk-space';
 import { requirePosition, untilCaughtUp } from './catch-up';
 import { scratchFolder, withCopy, type Copy, type CopyPlace } from './copy';
@@ -34,7 +34,7 @@ import { lookingIntoWal } from './wal-records';
 
 export interface TrialRestoresOptions extends CopyPlace {
   readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'database' | 'damaged'>;
-  readonly backups: Pick<Backups, 'catalogue'>;
+  readonly backups: Pick<Backups, 'catalogue' | 'suspect'>;
   readonly remote: Omit<RemoteSourceOptions, 'room' | 'archive' | 'log'>;
   /** Where a preview listens. */
   readonly previewPort: number;
@@ -209,6 +209,7 @@ export class TrialRestores {
     for (const backup of plan.backups) {
       abort.signal.throwIfAborted();
       const lease = await catalogue.leaseChain(backup);
+      outcome = null;
       try {
         outcome = await withCopy(place, { plan, lease, shouldVerify }, async (copy) =>
           primary !== null
@@ -217,11 +218,18 @@ export class TrialRestores {
         );
       } finally {
         lease.release();
+        if (outcome?.problem !== null) this.#suspect(underWay, lease);
       }
       if (outcome.problem?.reason !== 'TargetNotReached') return outcome;
     }
     if (outcome !== null) return outcome;
     throw new Error('the plan of a restore names no backup');
+  }
+
+  /** Damage can surface at any stage, so every failure leads to a check of the local copies. */
+  #suspect({ order, abort }: UnderWay, { chain }: Lease): void {
+    if (order.isRemote === true || abort.signal.aborted) return;
+    for (const { backup } of chain) this.#options.backups.suspect(backup.id);
   }
 
   async #watchRoom(abort: AbortController): Promise<void> {

@@ -83,6 +83,8 @@ interface Verdicts {
 }
 
 export interface RetentionOptions {
+  /** Checks one backup that replaces the expired ones. Returns false if all have been checked. */
+  readonly checkNextSuccessor?: (expired: readonly string[], run: WorkerRun) => Promise<boolean>;
   readonly wal: WalBeside;
   readonly signal: AbortSignal;
   readonly log: Pick<Log, 'info' | 'warn'>;
@@ -131,6 +133,13 @@ export class Retention {
   ): Promise<Judgement> {
     const { here, listing, wanted, doomed } = await this.#judge(catalogue, offered);
     const obstacle = this.#note(this.#obstacleTo(here, listing));
+    const expired = obstacle === null ? doomed.map(({ id }) => id) : [];
+    // WAL repair needs the retention floors, and must not wait for the checks.
+    if (expired.length > 0) await this.#letGoOfWal(catalogue, here, false, run);
+    if ((await this.#options.checkNextSuccessor?.(expired, run)) === true) {
+      // A check can take hours and find damage, so the verdicts are out of date.
+      return await this.apply(catalogue, offered, run);
+    }
     if (obstacle === null) await this.#remove(catalogue, doomed, run);
     await this.#letGoOfWal(catalogue, here, obstacle === null, run);
     return {

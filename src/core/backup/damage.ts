@@ -1,0 +1,49 @@
+/** How a copy that no longer matches its checksums affects other decisions. */
+import { isOfDataDirectory, type CataloguedBackup } from './backup';
+import { type BackupSummary } from './task';
+
+export const isCorrupt = ({ verification }: Pick<CataloguedBackup, 'verification'>): boolean =>
+  verification?.isCorrupt === true;
+
+/** The backups as they will be once every corrupt copy has been repaired. */
+export const asRepaired = (backups: readonly BackupSummary[]): readonly BackupSummary[] =>
+  backups.map((backup) => (isCorrupt(backup) ? { ...backup, verification: null } : backup));
+
+/** Marks incremental backups that depend on a corrupt copy. `backups` is sorted oldest first. */
+export function withInheritedDamage(backups: readonly BackupSummary[]): readonly BackupSummary[] {
+  const causes = new Map<string | null, BackupSummary>();
+  return backups.map((backup) => {
+    const cause = isCorrupt(backup) ? backup : causes.get(backup.parent);
+    if (cause?.verification == null) return backup;
+    causes.set(backup.id, cause);
+    if (cause === backup) return backup;
+    const problem = `depends on the damaged backup ${cause.id}`;
+    return { ...backup, verification: { at: cause.verification.at, problem } };
+  });
+}
+
+/** Describes the newest corrupt copy, or returns null if there is none. */
+export function describeDamage(backups: readonly CataloguedBackup[]): string | null {
+  const newest = backups.findLast(isCorrupt);
+  if (newest === undefined) return null;
+  return `this server's copy of backup ${newest.id} is ${newest.verification?.problem ?? ''}`;
+}
+
+/**
+ * The copies to check before `expired` is deleted: the oldest and the newest remaining backup of its
+ * kind, and their ancestors. `remaining` is sorted oldest first.
+ */
+export function successorsOf(
+  expired: BackupSummary,
+  remaining: readonly BackupSummary[],
+): readonly string[] {
+  const usable = withInheritedDamage(remaining).filter(
+    ({ method, verification, isUnverified }) =>
+      isOfDataDirectory(method) === isOfDataDirectory(expired.method) &&
+      verification?.problem == null &&
+      isUnverified !== true,
+  );
+  const needed = new Set<string | null | undefined>([usable[0]?.id, usable.at(-1)?.id]);
+  for (const { id, parent } of usable.toReversed()) if (needed.has(id)) needed.add(parent);
+  return usable.map(({ id }) => id).filter((id) => needed.has(id));
+}

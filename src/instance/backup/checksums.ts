@@ -1,0 +1,73 @@
+/** Compares a backup with its file list. It only reads, so a full disk cannot affect the result. */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pipeline, Transform, type Readable } from 'node:stream';
+import { ifMissing } from '../../adapters/files/missing';
+import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
+import { errnoOf } from '../archive/volume-troubles';
+import { type WorkerRun } from '../workers/worker';
+
+const READ_BYTES_MAX = 1024 * 1024;
+
+/** Describes the first difference, or returns null. Throws if the comparison is inconclusive. */
+export async function findMismatch(
+  directory: string,
+  { directories, files }: StoredList,
+  run: WorkerRun,
+): Promise<string | null> {
+  for (const path of directories) {
+    const found = await stat(join(directory, path)).catch(ifMissing(null));
+    if (found === null) return `${path} is missing`;
+  }
+  for (const file of files) {
+    const mismatch = await compareFile(directory, file, run);
+    if (mismatch !== null) return mismatch;
+  }
+  return null;
+}
+
+export async function compareFile(
+  directory: string,
+  { path, bytes, sha256 }: ListedFile,
+  { signal, progress }: WorkerRun,
+): Promise<string | null> {
+  signal.throwIfAborted();
+  const hash = createHash('sha256');
+  const highWaterMark = Math.min(Math.max(bytes, 1), READ_BYTES_MAX);
+  try {
+    const { size } = await stat(join(directory, path));
+    if (size !== bytes) return `${path} has ${size} bytes instead of ${bytes}`;
+    for await (const chunk of createReadStream(join(directory, path), { highWaterMark, signal })) {
+      hash.update(chunk as Buffer);
+      progress();
+    }
+  } catch (error) {
+    if (errnoOf(error) === 'ENOENT') return `${path} is missing`;
+    // A bad sector, or a checksum failure in the file system.
+    if (errnoOf(error) === 'EIO') return `${path} is unreadable (I/O error)`;
+    throw error;
+  }
+  progress();
+  return hash.digest('hex') === sha256 ? null : `${path} does not match its checksum`;
+}
+
+/** Passes a file through unchanged. A reader that stops early does not cause `onMismatch`. */
+export function watchChecksum(source: Readable, sha256: string, onMismatch: () => void): Readable {
+  const hash = createHash('sha256');
+  const watched = new Transform({
+    transform: (chunk: Buffer, _, next) => {
+      hash.update(chunk);
+      next(null, chunk);
+    },
+    flush: (next) => {
+      if (hash.digest('hex') !== sha256) onMismatch();
+      next();
+    },
+  });
+  // The reader receives every error from the returned stream.
+  return pipeline(source, watched, (error) => {
+    if (error?.code === 'EIO') onMismatch();
+  });
+}

@@ -1,0 +1,142 @@
+/** Confirms suspected damage to local backup copies by their checksums, and records it. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Log } from '../../adapters/log';
+import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { describeDamage, isCorrupt, successorsOf } from '../../core/backup/damage';
+import { summaryOf } from '../../core/backup/task';
+import { messageOf, OperatingError } from '../../core/errors';
+import { type WorkerRun } from '../workers/worker';
+import { type BackupCatalogue } from './catalogue';
+import { findMismatch } from './checksums';
+
+/** A marker in the backup's folder, so that a pending check survives a restart. */
+const SUSPECT = 'suspect';
+/** A damaged copy is checked again, because the I/O error may be gone or the file restored. */
+const RECHECK_AFTER_MS = 24 * 3_600_000;
+
+export class BackupIntegrity {
+  readonly #catalogue: BackupCatalogue;
+  readonly #log: Log;
+  readonly #onChange: () => Promise<unknown>;
+  readonly #suspects = new Set<string>();
+  readonly #damagedAtMs = new Map<string, number>();
+  /** When retention first tried to delete each backup. Earlier checks do not justify the deletion. */
+  #expiredAtMs = new Map<string, number>();
+
+  constructor(catalogue: BackupCatalogue, log: Log, onChange: () => Promise<unknown>) {
+    this.#catalogue = catalogue;
+    this.#log = log;
+    this.#onChange = onChange;
+  }
+
+  /** Requests a check by the next `run`. The copy remains usable until then. */
+  async suspect(id: string): Promise<void> {
+    if (this.#suspects.has(id)) return;
+    this.#suspects.add(id);
+    await writeDurably(this.#marker(id), '').catch((error: unknown) => this.#warn(id, error));
+  }
+
+  /** Checks the suspected copies. Throws for as long as any copy is damaged. */
+  async run(run: WorkerRun): Promise<void> {
+    const errors: unknown[] = [];
+    for (const backup of (await this.#catalogue.list()).backups) {
+      const { id } = backup;
+      const isDue = isCorrupt(backup)
+        ? performance.now() - (this.#damagedAtMs.get(id) ?? -Infinity) > RECHECK_AFTER_MS
+        : this.#suspects.has(id) || (await readText(this.#marker(id))) !== null;
+      if (isDue) await this.check(id, run).catch((error: unknown) => errors.push(error));
+    }
+    const damage = describeDamage((await this.#catalogue.list()).backups);
+    if (damage !== null) {
+      const message = `${damage}. It is repaired automatically if a running server has an intact copy. Otherwise, take a new backup and remove the folder of the damaged one`;
+      throw new OperatingError('refused', 'BackupDamaged', message);
+    }
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /** Checks one copy that must be intact before `expired` is deleted. False if none is left. */
+  async checkNextSuccessor(expired: readonly string[], run: WorkerRun): Promise<boolean> {
+    const nowMs = performance.now();
+    this.#expiredAtMs = new Map(expired.map((id) => [id, this.#expiredAtMs.get(id) ?? nowMs]));
+    if (expired.length === 0) return false;
+    const backups = (await this.#catalogue.list()).backups.map((backup) => summaryOf(backup));
+    const remaining = backups.filter(({ id }) => !this.#expiredAtMs.has(id));
+    for (const backup of backups) {
+      const atMs = this.#expiredAtMs.get(backup.id);
+      if (atMs === undefined) continue;
+      const due = successorsOf(backup, remaining).find(
+        (id) => !this.#catalogue.wasIntactAfter(id, atMs),
+      );
+      if (due === undefined) continue;
+      await this.check(due, run);
+      return true;
+    }
+    return false;
+  }
+
+  /** Checks a backup and its ancestors. Returns false if any is still damaged after `repair`. */
+  async checkChain(id: string, signal: AbortSignal, repair: () => Promise<void>): Promise<boolean> {
+    const { chain, release } = await this.#catalogue.leaseChain(id);
+    try {
+      for (const { backup } of chain) {
+        if (await this.check(backup.id, { signal, progress: () => undefined })) continue;
+        await repair();
+        signal.throwIfAborted();
+        if (isCorrupt(await this.#catalogue.get(backup.id))) return false;
+      }
+      return true;
+    } finally {
+      release();
+    }
+  }
+
+  /** Reads the whole copy and returns whether it is intact. Records nothing if it is interrupted. */
+  async check(id: string, run: WorkerRun): Promise<boolean> {
+    const catalogue = this.#catalogue;
+    const { release } = await catalogue.lease(id);
+    try {
+      const startedAtMs = performance.now();
+      const mismatch = await this.#findMismatch(id, run);
+      // A repair that finished during this check makes its result obsolete.
+      if (catalogue.wasIntactAfter(id, startedAtMs)) return true;
+      // Throws if the whole folder is gone, as it is when the volume is unmounted.
+      await catalogue.get(id);
+      await this.#record(id, mismatch).catch((error: unknown) => this.#warn(id, error));
+      this.#suspects.delete(id);
+      await this.#onChange();
+      return mismatch === null;
+    } finally {
+      release();
+    }
+  }
+
+  async #findMismatch(id: string, run: WorkerRun): Promise<string | null> {
+    try {
+      const list = await this.#catalogue.listOf(id);
+      return await findMismatch(this.#catalogue.folderOf(id), list, run);
+    } catch (error) {
+      if (error instanceof OperatingError && error.code === 'BackupBroken') return error.message;
+      throw error;
+    }
+  }
+
+  async #record(id: string, mismatch: string | null): Promise<void> {
+    if (mismatch === null) await this.#catalogue.noteIntact(id);
+    else {
+      this.#log.error('The local copy of a backup is damaged', { id, cause: mismatch });
+      this.#damagedAtMs.set(id, performance.now());
+      await this.#catalogue.noteDamage(id, mismatch);
+    }
+    await rm(this.#marker(id), { force: true });
+  }
+
+  /** The volume may be full or read-only. The state is also kept in memory. */
+  #warn(id: string, error: unknown): void {
+    this.#log.warn('Could not store the state of a backup copy', { id, error: messageOf(error) });
+  }
+
+  #marker(id: string): string {
+    return join(this.#catalogue.folderOf(id), SUSPECT);
+  }
+}
