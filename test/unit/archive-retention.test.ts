@@ -114,7 +114,7 @@ describe('retention', () => {
       rules: { keep: 1 },
       keeps: ['a', 'd'],
       below: { 1: 1 },
-      reasons: { a: 'it is being restored from' },
+      reasons: { a: 'it is in use' },
     },
     {
       name: 'what a kept increment builds on',

@@ -47,7 +47,7 @@ export function retain(archive: RetainedBackups, rules: RetentionRules, nowMs: n
   const reach = reachOf(archive, newestLineage(archive.histories));
   const verdicts = reach.map((each) => {
     const isInUse = archive.inUse.includes(each.backup.id);
-    if (isInUse) return kept(each.backup, 'it is being restored from');
+    if (isInUse) return kept(each.backup, 'it is in use');
     return isUsable(each)
       ? judgeUsable(each.backup, reach, { rules, nowMs })
       : judgeUnusable(each, reach, { rules, nowMs });
