@@ -144,6 +144,19 @@ describe('off-site uploads', () => {
       }
     }
 
+    for (const content of ['', 'wrong']) {
+      it(`replaces a segment that was uploaded with the content "${content}"`, async () => {
+        const before = await contents(KEY);
+        server.stop();
+        const object = store.names(/wal\/0/)[0]!;
+        const name = damage(/wal\/0/, () => seal(KEY, object, Buffer.from(content)));
+        if (content !== '') reportByDrill(name);
+        server.start(store, [KEY]);
+        await server.until(() => !store.objects.has(object));
+        expect(await contents(KEY)).to.deep.equal(before);
+      });
+    }
+
     it('marks a damaged open segment as replaced only after catching up', async () => {
       store.refuse('remove');
       server.commit(lsnAt(2, 6));

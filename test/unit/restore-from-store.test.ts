@@ -329,6 +329,17 @@ describe('reading an off-site store', () => {
       expect(text).to.include(nameOf(1, 4));
     });
 
+    it('finds a wrong checksum with --verify, and prefers an intact run', async () => {
+      const name = nameOf(1, 4);
+      await put(`wal/${name.slice(0, 16)}/${name}-${hash(name)}`, Buffer.from('wrong'), {
+        run: 'b',
+      });
+      expect((await list('--verify')).code).to.equal(1);
+      expect((await failureOf(fetch())).message).to.include(`${'b'.repeat(16)}/000000 is damaged`);
+      await segment(1, 4);
+      expect(await fetch()).to.equal('b2 to 0/5000000 on 1');
+    });
+
     it('rejects two locations', async () => {
       expect((await list('--file', 'a.yaml')).code).to.equal(2);
     });

@@ -30,13 +30,16 @@ export class DamageCheck {
     }
   }
 
-  async mark(index: StoreIndex, download: (part: Part) => Promise<unknown>): Promise<void> {
+  async mark(
+    index: StoreIndex,
+    download: (part: Part, run: Run) => Promise<unknown>,
+  ): Promise<void> {
     for (const part of this.#known) markDamaged(index.find(part.item, part.run), part.index);
     for (const part of this.#suspects) {
       const run = index.find(part.item, part.run);
       if (run?.damagedPart !== null) continue;
       try {
-        await download(part);
+        await download(part, run);
       } catch (error) {
         if (hasCode(error, 'RemoteGone')) index.remove(part);
         else if (isUnreadable(error)) markDamaged(run, part.index);

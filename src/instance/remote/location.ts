@@ -1,13 +1,16 @@
 /** One database's location in the store, with an index that follows every listing, write and deletion. */
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Remote } from '../../adapters/remote/remote';
 import { type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
 import { hasWrongSize } from '../../core/remote/damage';
-import { ABOUT, BACKUPS, entryOf } from '../../core/remote/items';
+import { ABOUT, BACKUPS, entryOf, WAL } from '../../core/remote/items';
 import { type Part } from '../../core/remote/parts';
 import { type DrillSuspects } from '../../core/remote/report';
 import {
+  isComplete,
   markDamaged,
   partOf,
   partsOf,
@@ -20,12 +23,14 @@ import { DamageCheck } from './damage-check';
 import { hasCode, isUnreadable } from './failures';
 import { probeKeys } from './key-probe';
 import { forEachPaced, type TransferRun } from './pacing';
+import { requireChecksum } from './wal-checksum';
 
 export interface LocationOptions {
   readonly remote: Remote;
   /** `<cluster>/<system identifier>` */
   readonly base: string;
   readonly segmentBytes: number;
+  readonly spoolDirectory: string;
   /** Awaited before each write. */
   readonly throttle: (work: WorkerRun) => Promise<void>;
 }
@@ -43,6 +48,7 @@ export class Location {
   readonly remote: Remote;
   readonly base: string;
   readonly segmentBytes: number;
+  readonly #spoolDirectory: string;
   readonly #throttle: LocationOptions['throttle'];
   readonly #descriptions = new Map<string, CataloguedBackup>();
   #index: StoreIndex;
@@ -50,10 +56,11 @@ export class Location {
   /** Changes made during a listing, which may or may not include them. */
   #journal: ((index: StoreIndex) => void)[] | null = null;
 
-  constructor({ remote, base, segmentBytes, throttle }: LocationOptions) {
+  constructor({ remote, base, segmentBytes, spoolDirectory, throttle }: LocationOptions) {
     this.remote = remote;
     this.base = base;
     this.segmentBytes = segmentBytes;
+    this.#spoolDirectory = spoolDirectory;
     this.#throttle = throttle;
     this.#index = new StoreIndex(segmentBytes);
   }
@@ -96,9 +103,10 @@ export class Location {
           check.consider(part, known);
         });
       }
-      await check.mark(index, async (part) => {
+      await check.mark(index, async (part, run) => {
         work.progress();
         await this.remote.getPart(this.base, part, work.signal);
+        if (run.item.startsWith(WAL) && isComplete(run)) await this.#verifyWal(run, work);
       });
       await probeKeys(index, async (part) => await this.#probe(part, work), work);
       await forEachPaced(index.entries(), work, (entry) => index.summarize(entry));
@@ -198,6 +206,17 @@ export class Location {
     };
     change(this.#index);
     this.#journal?.push(change);
+  }
+
+  async #verifyWal(run: Run, work: WorkerRun): Promise<void> {
+    const path = join(this.#spoolDirectory, `${run.id}.verify`);
+    await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
+    try {
+      await writeFile(path, this.read(run, work), { mode: 0o600 });
+      await requireChecksum(run.item, path);
+    } finally {
+      await rm(path, { force: true });
+    }
   }
 
   async #probe(part: Part, { signal, progress }: WorkerRun): Promise<KeyState> {

@@ -150,6 +150,7 @@ export class RemoteCopies {
       remote: await connect(order.spec),
       base: `${cluster}/${stored.systemIdentifier}`,
       segmentBytes: stored.segmentBytes,
+      spoolDirectory: this.#options.spoolDirectory,
       throttle: async (work) => await this.#awaitRoleChange(work),
     });
     signal.throwIfAborted();

@@ -73,7 +73,7 @@ export async function download(
   for (const id of backups) await downloadBackup(reader, id, signal, () => advance(1));
   await concurrently(segments, async (item) => {
     await reader.withRun(item, async (run) => {
-      await writeAtomically(join(folder, item), reader.read(item, run));
+      await reader.readSegment(item, run);
       advance(run.parts);
     });
   });

@@ -1,4 +1,5 @@
 /** Inspects a store with the reader and the planner of a real restore, without restoring it. */
+import { rm } from 'node:fs/promises';
 import { planDownload } from '../../core/remote/choose';
 import { LATEST, storeListing, type StoreListing } from '../../core/remote/listing';
 import { concurrently } from './concurrently';
@@ -23,6 +24,10 @@ async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> 
     if (probed.has(item)) return;
     probed.add(item);
     await reader.withRun(item, async (run) => {
+      if (shouldVerify && item.startsWith('wal/')) {
+        await rm(await reader.readSegment(item, run));
+        return;
+      }
       const parts = partsOf(item, run).slice(0, shouldVerify ? undefined : 1);
       await concurrently(parts, async (part) => await reader.readPart(part));
     });

@@ -26,6 +26,7 @@ import {
 } from '../../core/remote/stored-database';
 import { parseTimelineHistory, type Histories } from '../../core/replication/timelines';
 import { expand } from '../archive/expand';
+import { requireChecksum } from '../remote/wal-checksum';
 import { concurrently } from './concurrently';
 
 export interface StoreLocation {
@@ -114,6 +115,11 @@ export class StoreReader implements StoredDatabase {
       } catch (error) {
         if (!isUnreadable(error)) throw error;
         problem = messageOf(error);
+        // If the content is invalid although every part decrypts, the first part represents the run.
+        const key = `${item}/${run.run}`;
+        if (hasCode(error, 'RemoteDamaged') && !this.#damaged.has(key) && item.startsWith('wal/')) {
+          this.#damaged.set(key, { item, run: run.run, index: 0, isLast: run.parts === 1 });
+        }
       }
     }
     this.unreadable.set(item, problem);
@@ -143,6 +149,15 @@ export class StoreReader implements StoredDatabase {
 
   async *read(item: string, run: Run): AsyncGenerator<Buffer> {
     for (const part of partsOf(item, run)) yield await this.readPart(part);
+  }
+
+  /** Downloads and verifies a segment, and returns its path. */
+  async readSegment(item: string, run: Run): Promise<string> {
+    const path = join(this.folder, item);
+    await writeAtomically(`${path}.unverified`, this.read(item, run));
+    await requireChecksum(item, `${path}.unverified`);
+    await rename(`${path}.unverified`, path);
+    return path;
   }
 
   async #list(): Promise<void> {
