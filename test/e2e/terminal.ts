@@ -20,7 +20,8 @@ const REFUSALS: Readonly<Record<string, RegExp>> = {
   'pgswarm promote orders pg2 --primary-is-dead --yes': /pg1 is not dead/,
 };
 /** A dump is being copied to the primary; operators are being restarted; a server is being cloned. */
-const PASSING = /and not on the primary|No operator leads|the web page is not served|has no data yet/;
+const PASSING =
+  /and not on the primary|No operator leads|the web page is not served|has no data yet/;
 /** What the pages could not know or have, and what people are asked. */
 const SHELL = `
   pgswarm() { node "${ROOT}/dist/main.js" "$@"; }
