@@ -73,7 +73,8 @@ describe('pgswarm apply with several files', () => {
     const inForce = await swarm.store.read<SpecRecord>(specRecordName('shop'));
     const appliedMs = Date.parse(inForce!.value.appliedAt);
     utimesSync(mine, new Date(appliedMs - 60_000), new Date(appliedMs - 60_000));
-    expect(await apply(mine)).to.match(/mind: .*mine\.yaml is older than\s+what is in force/);
+    const unwrapped = (await apply(mine)).replaceAll(/\s+/g, ' ');
+    expect(unwrapped).to.match(/mind: .*mine\.yaml is older than what is in force/);
     utimesSync(hers, new Date(appliedMs + 60_000), new Date(appliedMs + 60_000));
     expect(await apply(hers)).not.to.include('older');
   });
