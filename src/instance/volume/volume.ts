@@ -10,7 +10,7 @@
  *     rewinding      pg_rewind is running on pgdata, or was interrupted
  *     stray          the LSN from which pgdata replayed WAL that its upstream never wrote
  *     primary-term   the last term in which this server was primary
- *     lossless-term  the same, renamed once the new primary is known to have all its commits
+ *                    (prefixed with `lossless` once the new primary has all its commits)
  *     diverged       WAL saved before a rewind or reclone
  *     restore.json   state of an in-place restore; see core/restore/in-place.ts for its directories
  *     reserve        ballast file, released when the volume is full
@@ -49,7 +49,8 @@ const TAG = 'pgswarm.json';
 const REWINDING = 'rewinding';
 const STRAY = 'stray';
 const TERM = 'primary-term';
-const LOSSLESS = 'lossless-term';
+/** A prefix within `TERM`, because version 0.1.0 refuses a volume that contains unknown files. */
+const LOSSLESS = 'lossless ';
 const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
@@ -59,7 +60,7 @@ const RESERVE = 'reserve';
  */
 const MADE_FOR = 'pgswarm-reclone';
 /** Entries that are meaningless without a data directory. */
-const NOTES: readonly string[] = [REWINDING, STRAY, TERM, LOSSLESS, DIVERGED];
+const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
 /**
  * The volume lock, lost+found, the WAL spool, the reserve, and temporary files of interrupted
  * writes.
@@ -189,9 +190,9 @@ export async function readMarks(volume: string): Promise<VolumeMarks> {
   const term = Number((await readText(join(volume, TERM))) ?? NaN);
   const strayLsn = (await readText(join(volume, STRAY)))?.trim();
   const reclonedFor = (await readText(join(volume, DATA, MADE_FOR)))?.trim();
-  const losslessTerm = Number((await readText(join(volume, LOSSLESS))) ?? NaN);
+  const losslessTerm = await readLosslessTerm(volume);
   return {
-    ...(losslessTerm > 0 && !names.includes(TERM) ? { losslessTerm } : {}),
+    ...(losslessTerm === null ? {} : { losslessTerm }),
     ...(strayLsn === undefined ? {} : { strayLsn }),
     ...(reclonedFor === undefined ? {} : { reclonedFor }),
     hasOldCopy: names.includes(OLD),
@@ -204,18 +205,23 @@ export async function readMarks(volume: string): Promise<VolumeMarks> {
 /** Also clears the stray marker, because a primary's WAL is authoritative by definition. */
 export async function notePrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
-  await remove(volume, LOSSLESS);
   await writeDurably(join(volume, TERM), `${term}\n`);
 }
 
 /** Call before replacing the data: a copy says nothing about what this server committed as primary. */
 export async function forgetPrimaryTerm(volume: string): Promise<void> {
-  await remove(volume, TERM);
+  if ((await readLosslessTerm(volume)) === null) await remove(volume, TERM);
 }
 
 /** Records that the new primary has every commit of this server's last term as primary. */
 export async function markLossless(volume: string): Promise<void> {
-  await renameDurably(volume, TERM, LOSSLESS);
+  const { primaryTerm } = await readMarks(volume);
+  if (primaryTerm !== null) await writeDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
+}
+
+async function readLosslessTerm(volume: string): Promise<number | null> {
+  const text = (await readText(join(volume, TERM))) ?? '';
+  return text.startsWith(LOSSLESS) ? Number(text.slice(LOSSLESS.length)) : null;
 }
 
 /** The marker must survive a restart, or the server would be treated as a healthy standby. */
