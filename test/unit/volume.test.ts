@@ -321,9 +321,9 @@ describe('a data volume', () => {
 
   it('remembers a lossless term until the server is primary again', async () => {
     await notePrimaryTerm(volume, 12);
-    const names = readdirSync(volume);
+    const names = await readdir(volume);
     await markLossless(volume);
-    expect(readdirSync(volume), 'version 0.1.0 refuses unknown files').to.deep.equal(names);
+    expect(await readdir(volume), 'version 0.1.0 refuses unknown files').to.deep.equal(names);
     expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, losslessTerm: 12 });
     await notePrimaryTerm(volume, 14);
     expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, primaryTerm: 14 });
