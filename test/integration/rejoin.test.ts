@@ -227,6 +227,8 @@ describe('the way back of an old primary', function () {
     await comesBack(old, 'after a rewind to a server that was lost');
     expect(actionsOf(old).filter((action) => action === 'rewind')).to.have.length(2);
     await comesBack(next, null);
+    // If it had to be recloned, promoting it now would leave the old copy behind for later tests.
+    await eventually(() => !existsSync(join(servers[next].volume, 'pgdata.old')));
     await stop('pg3');
     await promote(next, [old, 'pg3']);
     for (const name of [old, 'pg3'] as const) await comesBack(name, null);

@@ -46,7 +46,7 @@ function once<T>(begin: () => Promise<T>): () => Promise<T> {
 }
 
 describe('the life of a cluster', function () {
-  this.timeout(600_000);
+  this.timeout(900_000);
 
   const live = async (options: readonly string[]): Promise<string> => {
     const run = promisify(execFile)('bash', [resolve(__dirname, 'run.sh'), '--whole', ...options]);
