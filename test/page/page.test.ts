@@ -169,7 +169,7 @@ describe('the web page in a browser', function () {
     expect(await page.title()).to.match(/^\(1\) orders/);
     const runbook = (await inPage("document.querySelector('.trouble a').href")) as string;
     await page.goto(runbook);
-    expect(await text('body')).to.match(/^# Nobody accepts writes/);
+    expect(await text('body')).to.match(/^# The cluster is not accepting writes/);
   });
 
   it('shows a cluster from its first moment to the end of a switchover', async () => {
