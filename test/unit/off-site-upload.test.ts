@@ -17,6 +17,7 @@ const KEY = randomBytes(32);
 const NEW_KEY = randomBytes(32);
 const { signal } = new AbortController();
 const HOUR_MS = 3_600_000;
+const WHOLE_LOCATION = new RegExp(`^${BASE}/$`);
 
 describe('off-site uploads', () => {
   let store: MemoryObjects;
@@ -244,14 +245,14 @@ describe('off-site uploads', () => {
       server.start(store, [KEY], HOUR_MS);
       await server.untilCurrent();
       const { at } = server.primary;
-      const listings = store.count('list', /7\/$/);
+      const listings = store.count('list', WHOLE_LOCATION);
       store.refuse('put');
       server.append(2, 'two');
       const report = await server.until(({ problem }) => (problem?.forMs ?? 0) > 150);
       expect(report.problem?.reason).to.equal('RemoteDenied');
       expect(report.store?.restorableUntil).to.equal(at);
       expect(report.behindMs).to.be.above(100);
-      expect(store.count('list', /7\/$/)).to.equal(listings);
+      expect(store.count('list', WHOLE_LOCATION)).to.equal(listings);
     });
 
     it('keeps the open segment intact if the response to a PUT is lost', async () => {
