@@ -234,7 +234,7 @@ function taskFor(view: View, server: ServerView): Task {
   if (view.situation.record.deletion !== null) return wait('the cluster is being deleted');
   if (state.systemIdentifier === null) return firstTask(view, server);
   if (state.fenced.includes(server.name)) {
-    return { kind: 'stop', because: 'it is kept stopped by `pgswarm fence`' };
+    return { kind: 'stop', because: 'the server is fenced by `pgswarm fence`' };
   }
   const obstacle = volumeObstacle(server, view);
   if (obstacle !== null) return wait(obstacle);
@@ -265,7 +265,7 @@ function firstTask({ state, spec }: View, { name, volume }: ServerView): Task {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: fillingId(state, name), ...spec.bootstrap }
-    : wait('initialised; it is about to become the first primary');
+    : wait('the server is initialized and is about to become the first primary');
 }
 
 function primaryTask(view: View, server: ServerView): Task {
@@ -274,13 +274,16 @@ function primaryTask(view: View, server: ServerView): Task {
   const { change } = state;
   const taking = isShared(view) ? takingOver(state, server.name) : null;
   if (volume?.kind === 'empty' && taking === null) {
-    return wait('the volume of the primary is empty');
+    return wait("the primary's data volume is empty");
   }
   if (change?.phase === 'stopping') {
-    return { kind: 'stop', because: `${change.to ?? 'another server'} is to become primary` };
+    return {
+      kind: 'stop',
+      because: `a switchover to ${change.to ?? 'another server'} is in progress`,
+    };
   }
   if (change?.phase === 'electing') {
-    return { kind: 'stop', because: `it was taken for lost: ${change.reason}` };
+    return { kind: 'stop', because: `a failover is replacing this primary: ${change.reason}` };
   }
   if (taking !== null) return taking;
   const slots = slotsOfOthers(view, server);
@@ -342,7 +345,7 @@ function standbyTask(view: View, server: ServerView): Task {
     };
   }
   return primary?.asPrimary == null
-    ? wait(`to be cloned from ${upstream.server}, which does not accept connections yet`)
+    ? wait(`cloning cannot start until ${upstream.server} accepts connections`)
     : { kind: 'clone', volumeId: fillingId(state, name), from: primaryFor(view, spec) };
 }
 

@@ -106,7 +106,7 @@ function declare(situation: Situation): Decision {
     imageEpoch: leaderEpoch,
   };
   const view = viewOf(situation, first);
-  const because = `the cluster ${view.spec.cluster} is declared and has no record yet`;
+  const because = `cluster ${view.spec.cluster} is new and has no state record yet`;
   if (situation.record.deletion !== null) {
     return { rule: 'delete-records', because, steps: forget(view), findings: [] };
   }
@@ -114,7 +114,7 @@ function declare(situation: Situation): Decision {
   const by = source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
   const event = { at: situation.now, rule: 'declare', message: `the cluster was declared${by}` };
   const next = withEvent(first, event);
-  const summary = `begin the record of the cluster ${view.spec.cluster}`;
+  const summary = `register the cluster ${view.spec.cluster}`;
   return { rule: 'declare', because, steps: [{ kind: 'record', next, summary }], findings: [] };
 }
 
@@ -124,8 +124,8 @@ function decideOn(view: View): Decision {
   const { paused } = view.state;
   const decision = evaluate(view);
   if (paused === null) return decision;
-  const would = decision.rule === 'steady' ? '' : `; otherwise: ${decision.because}`;
-  const because = `paused by ${paused.by} since ${paused.since}, nothing is decided${would}`;
+  const would = decision.rule === 'steady' ? '' : `; pending: ${decision.because}`;
+  const because = `reconciliation was paused by ${paused.by} at ${paused.since}${would}`;
   return { ...decision, rule: 'paused', because };
 }
 
@@ -145,7 +145,7 @@ function evaluate(view: View): Decision {
   }
   const [first] = findings;
   return first === undefined
-    ? { rule: 'steady', because: 'everything is as the spec wants it', steps: [], findings }
+    ? { rule: 'steady', because: 'the cluster matches its spec', steps: [], findings }
     : { rule: first.rule, because: first.because, steps: [], findings };
 }
 

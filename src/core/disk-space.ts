@@ -74,8 +74,8 @@ export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
 
 /** For example, `512MB of 20GB are free, at this rate it is full in about 40m`. */
 export function describeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
-  const free = `${rough(freeBytes)} of ${rough(sizeBytes)} are free`;
-  return fullInMs === null ? free : `${free}, at this rate it is full in about ${spell(fullInMs)}`;
+  const free = `${rough(freeBytes)} of ${rough(sizeBytes)} free`;
+  return fullInMs === null ? free : `${free}, full in about ${spell(fullInMs)} at the current rate`;
 }
 
 /** Whether disk space is low enough to drop unused slots that retain WAL. */

@@ -30,8 +30,8 @@ const ROUNDS_MAX = 200;
 
 /** Measured in the lab. Used unless the cluster's last role change was a measured switchover. */
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
-const IN_PLACE_GAP = 'as long as PostgreSQL takes to stop and to start again';
-const RESTART_GAP = 'about 10 s (Swarm replaces the container of the primary)';
+const IN_PLACE_GAP = 'as long as PostgreSQL takes to restart';
+const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
 
 export function forecast(situation: Situation): Forecast {
   const lines: ForecastLine[] = [];
@@ -56,7 +56,9 @@ export function forecast(situation: Situation): Forecast {
       return { lines, end: decision, writeGap, leftBehind: lost };
     }
   }
-  throw new Error(`the plan does not come to an end; last: ${lines.at(-1)?.text ?? 'nothing'}`);
+  throw new Error(
+    `could not compute a plan because the steps do not converge; last step: ${lines.at(-1)?.text ?? 'none'}`,
+  );
 }
 
 const isSwitchedOver = (lines: readonly ForecastLine[]): boolean =>
@@ -94,5 +96,5 @@ function switchoverGap(last: LastChange | null | undefined): string {
   const gapMs = last?.kind === 'switchover' ? last.writeGapMs : null;
   return gapMs == null
     ? SWITCHOVER_GAP
-    : `about ${Math.round(gapMs)} ms, as the last time (no transaction is lost)`;
+    : `about ${Math.round(gapMs)} ms, based on the last switchover (no transaction is lost)`;
 }

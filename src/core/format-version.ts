@@ -26,7 +26,7 @@ export function whyTooNew(value: unknown): string | null {
   const version = versionOf(value);
   return version <= FORMAT_VERSION
     ? null
-    : `it has format version ${version}, this pgswarm knows ${FORMAT_VERSION}: use the newer pgswarm that has written it`;
+    : `format version ${version} is not supported (this release supports up to ${FORMAT_VERSION}); use the newer pgswarm release that wrote the data`;
 }
 
 /** Removes the version field, or throws if the format is too new. `what` prefixes the message. */

@@ -49,7 +49,9 @@ export const evidenceOf = (view: View): readonly string[] =>
 
 function seenOf({ report, lastSeenMs, asPrimary, asStandby }: ServerView, view: View): string {
   if (report === null) {
-    return lastSeenMs === null ? 'never heard' : `silent for ${secondsSince(lastSeenMs, view)} s`;
+    return lastSeenMs === null
+      ? 'no report received'
+      : `no report for ${secondsSince(lastSeenMs, view)} s`;
   }
   if (asPrimary !== null) return `primary, timeline ${asPrimary.timeline}, at ${asPrimary.lsn}`;
   if (asStandby === null) return report.busy ?? report.postgres.state;

@@ -242,9 +242,9 @@ function obey(view: View, server: ServerView, report: Report): Obeyed | null {
   const restart = isRestarted ? `restart PostgreSQL on ${server.name}` : null;
   const isMoved = server.asStandby !== null && report.follows !== through?.server;
   const moved = isMoved
-    ? `let ${server.name} follow ${through?.server ?? view.state.primary ?? ''}`
+    ? `change the upstream of ${server.name} to ${through?.server ?? view.state.primary ?? ''}`
     : null;
-  const text = isRecloned ? `clone ${server.name} again` : (done.text ?? restart ?? moved);
+  const text = isRecloned ? `reclone ${server.name}` : (done.text ?? restart ?? moved);
   return { report: { ...before, ...changes }, text };
 }
 
@@ -366,7 +366,7 @@ function doneTask(view: View, server: ServerView, task: Task): Outcome | null {
     }
     case 'take-over': {
       const filled = tagged(view, name, task.volumeId, view.state.systemIdentifier ?? '');
-      const text = `copy the data of ${task.from} on the shared storage`;
+      const text = `copy the data directory of ${task.from} on the shared storage`;
       return { ...stopped(filled, lsnOf(view.primary)), checkpointedFor, text };
     }
   }
@@ -399,8 +399,8 @@ function stopped(
 
 const fillText = ({ restore }: Extract<Task, { kind: 'initialise' }>, server: string): string =>
   restore === undefined
-    ? `initdb on ${server}`
-    : `restore ${server} from ${describeOrder(restore)}, on a timeline of its own`;
+    ? `run initdb on ${server}`
+    : `restore ${server} from ${describeOrder(restore)}, on a new timeline`;
 
 function startText(server: ServerView, role: 'primary' | 'standby'): string | null {
   const state = server.report?.postgres.state;

@@ -386,14 +386,15 @@ export function eligibility(
   view: View,
   server: ServerView,
 ): { readonly eligible: boolean; readonly because: string } {
-  if (server.name === view.state.primary) return { eligible: false, because: 'it is the primary' };
+  if (server.name === view.state.primary)
+    return { eligible: false, because: 'the server is already the primary' };
   const because = volumeObstacle(server, view) ?? switchoverObstacle(view, server)?.because ?? null;
   return because === null
     ? {
         eligible: true,
         because: isShared(view)
-          ? 'it sees the data on the shared storage'
-          : 'it streams and is close enough behind',
+          ? 'the server can read the data on the shared storage'
+          : 'the standby is streaming and its lag is within the limit',
       }
     : { eligible: false, because };
 }

@@ -104,7 +104,7 @@ export function describe(step: Step): string {
     case 'create-secret':
       return `create the secret ${step.secret.name}`;
     case 'create-service':
-      return `create the service ${step.service.name} ${step.service.isEndpoint === true ? 'beside' : 'for'} server ${step.service.server}`;
+      return `create the service ${step.service.name} for ${step.service.isEndpoint === true ? 'an endpoint' : `server ${step.service.server}`}`;
     case 'update-service':
       return `update the service ${step.service.name}: ${step.differences.join(', ')}`;
     case 'remove-service':
@@ -114,10 +114,10 @@ export function describe(step: Step): string {
     case 'remove-network':
       return `remove the network ${step.name}`;
     case 'remove-volumes':
-      return `remove the volumes ${step.volumes.join(' and ')} of server ${step.server}: its data is gone for good`;
+      return `remove the volumes ${step.volumes.join(' and ')} of server ${step.server}, permanently deleting its data`;
     case 'record':
       return step.summary;
     case 'forget':
-      return `forget the cluster ${step.cluster}`;
+      return `remove the records of cluster ${step.cluster}`;
   }
 }

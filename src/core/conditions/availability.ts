@@ -47,7 +47,9 @@ export const serversReady: Check = (view) => {
     return failed('StandbyNotStreaming', `${detached.name} is not replicating from the primary`);
   }
   return met(
-    isShared(view) ? 'every standby is ready to take over' : 'every standby replicates as declared',
+    isShared(view)
+      ? 'every standby is ready to take over'
+      : 'every standby is replicating as declared',
   );
 };
 
@@ -71,6 +73,6 @@ export const primaryAsDeclared: Check = ({ spec, state }, { objection }) => {
   }
   if (found !== null) return found;
   return state.primary === spec.primary
-    ? met('the primary is the declared one')
+    ? met('the current primary is the declared primary')
     : failed('SwitchoverPending', `the switchover to ${spec.primary} has not started yet`);
 };

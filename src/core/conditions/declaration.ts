@@ -11,7 +11,7 @@ const absent = (wanted: Named, seen: Named): readonly string[] =>
   wanted.map(({ name }) => name).filter((name) => !seen.some((each) => each.name === name));
 
 const unlessPresent = (reason: string, names: readonly string[]): Verdict | null =>
-  names.length === 0 ? null : failed(reason, `missing in the Swarm: ${names.join(', ')}`);
+  names.length === 0 ? null : failed(reason, `missing Swarm objects: ${names.join(', ')}`);
 
 export const objectsReady: Check = ({ swarm, desired, spec }) => {
   if (swarm === null || desired === null) return SWARM_UNKNOWN;
@@ -51,7 +51,7 @@ export const databasesReady: Check = ({ spec, primary }) => {
   return (
     workerFailure(primary.report, 'declared-objects') ??
     workerFailure(primary.report, 'logical-replication') ??
-    met('roles, databases and extensions are as declared')
+    met('roles, databases and extensions match the spec')
   );
 };
 
@@ -66,7 +66,10 @@ export const upToDate: Check = (view) => {
   const problem = checkRunningServers(view, ({ settings }, server) => {
     const pending = pendingOf(server);
     if (pending.length > 0) {
-      return failed('RestartPending', `${server.name} needs a restart for ${pending.join(', ')}`);
+      return failed(
+        'RestartPending',
+        `${server.name} needs a restart to apply ${pending.join(', ')}`,
+      );
     }
     return settings?.generation === undefined || settings.generation === view.generation
       ? null

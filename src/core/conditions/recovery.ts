@@ -104,16 +104,16 @@ function withoutBaseBackup({ spec, state }: View): Verdict {
 
 /** The rule `drill-failed` objects if the last test failed. */
 export const restoreDrill: Check = ({ spec, state: { lastDrill, drillSchedule }, situation }) => {
-  const passed = lastDrill === null ? null : `the last restore test passed at ${lastDrill.at}`;
+  const passed = lastDrill === null ? null : `the last restore drill passed at ${lastDrill.at}`;
   if (spec.backup.drill?.schedule == null) {
-    return notConfigured(`no restore test is scheduled${passed === null ? '' : `; ${passed}`}`);
+    return notConfigured(`no restore drill is scheduled${passed === null ? '' : `; ${passed}`}`);
   }
   const dueAt = drillSchedule?.nextDueAt ?? situation.now;
   if (Date.parse(situation.now) - Date.parse(dueAt) >= OVERDUE_AFTER_MS) {
-    return failed('DrillOverdue', `the restore test scheduled for ${dueAt} has not started`);
+    return failed('DrillOverdue', `the restore drill scheduled for ${dueAt} has not started`);
   }
   return passed === null
-    ? inactive('AwaitingFirstRun', 'no restore test has completed yet')
+    ? inactive('AwaitingFirstRun', 'no restore drill has completed yet')
     : met(passed);
 };
 

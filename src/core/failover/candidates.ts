@@ -36,7 +36,7 @@ export interface Judgement {
 }
 
 const POSITION_UNKNOWN =
-  'it has been started again and still reads its own WAL: nobody knows yet how far it is';
+  'the standby is replaying local WAL after a restart, so its final LSN is not yet known';
 
 /** Evaluates every server except the recorded primary as a failover candidate. */
 export function judgeCandidates(view: View): Judgement {
@@ -166,8 +166,8 @@ function flawOfPlace(server: ServerView, view: View): Flaw | null {
   const { name } = server;
   const { fenced } = view.state;
   if (server.report === null) return lasting(silenceOf(server, view));
-  if (fenced.includes(name)) return lasting('it is kept stopped by `pgswarm fence`');
-  if (server.report.isLeaving) return lasting('its container is being stopped');
+  if (fenced.includes(name)) return lasting('the server is fenced by `pgswarm fence`');
+  if (server.report.isLeaving) return lasting("the server's container is shutting down");
   const flaw = isDelayed(server.spec) ? flawOfLate(server, view) : flawOfPeer(name, view);
   if (flaw !== null) return lasting(flaw);
   const because = volumeObstacle(server, view);
@@ -180,10 +180,10 @@ function flawOfPlace(server: ServerView, view: View): Flaw | null {
  */
 function flawOfPeer(name: string, view: View): string | null {
   const { contract, request, primary } = view.state;
-  if (priorityOf(name, view) === 0) return 'its priority is 0 (failover.priorities)';
+  if (priorityOf(name, view) === 0) return "the server's priority is 0 (failover.priorities)";
   if (contract === null || contract.peers.includes(name)) return null;
   if (request?.to === name && request.primaryIsDead) return null;
-  return `${primary ?? 'the primary'} may go on without asking it, since it has not followed it lately; it takes over only with --primary-is-dead`;
+  return `the standby has not replicated from ${primary ?? 'the primary'} recently, so promoting it could cause split-brain; promotion requires --primary-is-dead`;
 }
 
 /**
@@ -197,11 +197,11 @@ function flawOfLate({ name, spec, asStandby }: ServerView, { state }: View): str
   if (late === null) return null;
   if (request?.to !== name || !request.acceptsLoss) return late;
   if (asStandby?.isWarm === true) {
-    return `it accepts no connections (hotStandby: false), and so cannot be promoted: ${wayToTakeOver(spec)}`;
+    return `the standby cannot be promoted because it does not accept connections (hotStandby: false); ${wayToTakeOver(spec)}`;
   }
   return contract === null || request.primaryIsDead
     ? null
-    : `${late}: it takes over only with --primary-is-dead`;
+    : `${late}; promotion requires --primary-is-dead`;
 }
 
 function flawOfMoment(server: ServerView, { state, nowMs }: View): Flaw | null {
@@ -210,20 +210,24 @@ function flawOfMoment(server: ServerView, { state, nowMs }: View): Flaw | null {
   const rollCall = state.change?.phase === 'electing' ? state.change.id : null;
   // A standby answers the roll call only after its promises have expired, and gives no new ones.
   if (rollCall !== null && report.obeys?.rollCall === rollCall) {
-    return isStillFed(server, state) ? passing('it still streams from the old primary') : null;
+    return isStillFed(server, state)
+      ? passing('the standby is still streaming from the old primary')
+      : null;
   }
   const promiseLeftMs = (report.promiseLeftMs ?? 0) - (nowMs - (lastSeenMs ?? nowMs));
   if (promiseLeftMs > 0 && state.contract !== null) {
     const seconds = (promiseLeftMs / 1000).toFixed(1);
-    return passing(`it has promised the primary to wait, or has just started: ${seconds} s more`);
+    return passing(
+      `the standby cannot be promoted for another ${seconds} s because it recently started or extended the primary's lease`,
+    );
   }
-  return rollCall === null ? null : passing('it has not answered the roll call yet');
+  return rollCall === null ? null : passing('the server has not reported its WAL position yet');
 }
 
 function flawOfData({ asStandby, report }: ServerView, { state }: View): Flaw | null {
   if (asStandby === null) {
     const doing = report?.busy ?? report?.postgres.state ?? 'unknown';
-    const because = `it is not running as a standby (it is ${doing})`;
+    const because = `the server is not running as a standby (state: ${doing})`;
     // A former primary cannot start as a standby until it has compared its WAL with the current
     // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;
@@ -231,7 +235,7 @@ function flawOfData({ asStandby, report }: ServerView, { state }: View): Flaw | 
   }
   if (asStandby.systemIdentifier !== state.systemIdentifier) {
     return lasting(
-      `it holds another database cluster (system identifier ${asStandby.systemIdentifier})`,
+      `the server contains a different database cluster (system identifier ${asStandby.systemIdentifier})`,
     );
   }
   if (state.request?.acceptsLoss === true) return null;
@@ -243,15 +247,15 @@ function flawOfData({ asStandby, report }: ServerView, { state }: View): Flaw | 
 const strayFrom = (strayLsn: Lsn | undefined): string | null =>
   strayLsn === undefined
     ? null
-    : `from ${strayLsn} on it has replayed WAL that its primary never wrote`;
+    : `the standby replayed WAL that its primary never wrote, starting at ${strayLsn}`;
 
 const oldTimeline = (own: number, recorded: number | null): string | null =>
   recorded !== null && own >= recorded
     ? null
-    : `it is on timeline ${own}, the primary was on ${recorded ?? 'an unknown one'}`;
+    : `the standby is on timeline ${own}, but the primary's timeline is ${recorded ?? 'unknown'}`;
 
 const BEHIND_SUBSCRIBERS =
-  'it did not stream any more, and logical subscribers may have changes that it lacks: they would miss what comes next';
+  'the standby had stopped streaming, so logical subscribers may be ahead of it and would miss changes after its promotion';
 
 interface Field {
   readonly view: View;
@@ -266,7 +270,9 @@ function lossOf(
 ): string | null {
   const { sync, request } = view.state;
   if (request?.acceptsLoss === true) {
-    return request.to === server.name ? null : `${request.to} has been asked for`;
+    return request.to === server.name
+      ? null
+      : `a user requested the promotion of ${request.to} instead`;
   }
   const end = endOfStopped(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return null;
@@ -282,12 +288,12 @@ function lossOf(
   if (!quorum.isEnough) return quorum.missing;
   const furthest = furthestLsn(standbys.map((other) => other.receivedLsn));
   if (furthest === null || compareLsn(receivedLsn, furthest) >= 0) return null;
-  return `it is ${formatSize(lagBytes(furthest, receivedLsn))} behind the furthest standby, which may hold commits that it lacks`;
+  return `the standby is ${formatSize(lagBytes(furthest, receivedLsn))} behind the most advanced standby and may be missing commits`;
 }
 
 function lagOf(receivedLsn: Lsn, knownLsn: Lsn | null, bytesMax: number): string | null {
-  if (knownLsn === null) return 'it is not known how far the primary had got';
+  if (knownLsn === null) return "the primary's last WAL position is unknown";
   const behind = lagBytes(knownLsn, receivedLsn);
   if (behind <= bytesMax) return null;
-  return `it is ${formatSize(behind)} behind what the primary had written, more than failover.maxLag allows (${formatSize(bytesMax)})`;
+  return `the standby is ${formatSize(behind)} behind the primary, which exceeds failover.maxLag (${formatSize(bytesMax)})`;
 }

@@ -108,7 +108,7 @@ export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMIN
     }
     if (record === null) return { kind: 'standDown', because: 'The leader record was removed.' };
     if (record.holder !== self.holder || record.epoch !== reign.epoch) {
-      return { kind: 'standDown', because: `${record.holder} has taken over.` };
+      return { kind: 'standDown', because: `Operator ${record.holder} has taken over as leader.` };
     }
     return { kind: 'renew' };
   }
@@ -122,14 +122,17 @@ export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMIN
   if (record.released) {
     const isForOther = record.handedTo !== null && record.handedTo !== self.node;
     if (isForOther && silentMs < timing.handOverMs) return { kind: 'follow' };
-    return takeOver(`${record.holder} has released it.`, false);
+    return takeOver(`Operator ${record.holder} has released the leadership.`, false);
   }
   // This operator stood down, and no other operator has taken over since.
   if (record.holder === self.holder) {
-    return takeOver('Nobody else has taken over.', nowMs >= view.ownLeasesEndMs);
+    return takeOver('No other operator has taken over as leader.', nowMs >= view.ownLeasesEndMs);
   }
   if (silentMs < timing.leaseMs + timing.driftMs) return { kind: 'follow' };
-  return takeOver(`${record.holder} has not renewed for ${silentMs} ms.`, true);
+  return takeOver(
+    `Operator ${record.holder} has not renewed its leadership for ${silentMs} ms.`,
+    true,
+  );
 }
 
 /** Time until the leadership expires unless renewed; zero or negative if it has expired. */

@@ -80,22 +80,22 @@ export function checkLease(path: string, ttlMs: number): Finding[] {
   if (ttlMs < neededMs) return [tooShort(path, ttlMs, neededMs)];
   if (ttlMs <= TTL_MAX_MS) return [];
   const [length, most] = [formatDuration(ttlMs), formatDuration(TTL_MAX_MS)];
-  const message = `a lease of ${length} keeps everybody waiting that long for a primary that is gone`;
+  const message = `a lease of ${length} is too long, because failover must wait for the lease to expire`;
   return [errorAt(path, message, `use ${most} or less; the default is 5s`)];
 }
 
 function tooShort(path: string, ttlMs: number, neededMs: number): Finding {
   const seconds = (ms: number) => `${ms / 1000}s`;
   const sum = [
-    `${HEARTBEATS_MISSED_MAX} missed heartbeats ${seconds(HEARTBEATS_MISSED_MAX * HEARTBEAT_MS)}`,
-    `a slow answer ${seconds(ANSWER_ROOM_MS)}`,
-    `stop ${seconds(STOP_BUDGET_MS)}`,
-    `kill ${seconds(QUIT_MARGIN_MS + KILL_MARGIN_MS)}`,
-    `drift ${seconds(driftMs(ttlMs))}`,
+    `${seconds(HEARTBEATS_MISSED_MAX * HEARTBEAT_MS)} for ${HEARTBEATS_MISSED_MAX} missed heartbeats`,
+    `${seconds(ANSWER_ROOM_MS)} for a slow response`,
+    `${seconds(STOP_BUDGET_MS)} for shutdown`,
+    `${seconds(QUIT_MARGIN_MS + KILL_MARGIN_MS)} for forced termination`,
+    `${seconds(driftMs(ttlMs))} for clock drift`,
   ].join(' + ');
   return errorAt(
     path,
-    `a lease of ${formatDuration(ttlMs)} cannot hold: ${sum} = ${seconds(neededMs)}`,
+    `a lease of ${formatDuration(ttlMs)} is too short to cover ${sum} = ${seconds(neededMs)}`,
     `use ${Math.ceil(neededMs / 1000)}s or more; the default is 5s`,
   );
 }

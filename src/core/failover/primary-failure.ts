@@ -60,7 +60,7 @@ export interface WhyLost extends Pick<RoleChange, 'cause'> {
   readonly reason: string;
 }
 
-const ASKED_FOR: WhyLost = { reason: 'a person has asked for another primary' };
+const ASKED_FOR: WhyLost = { reason: 'a user requested a different primary' };
 
 /** Why the recorded primary should be replaced; null if it should not. */
 export function whyLost(view: View): WhyLost | null {
@@ -68,7 +68,8 @@ export function whyLost(view: View): WhyLost | null {
   if (primary === null || state.change?.phase === 'electing') return null;
   // A primary that the user has fenced is replaced only on request.
   if (state.fenced.includes(primary.name)) return isAskedFor(view) ? ASKED_FOR : null;
-  if (isRestoring(state)) return isGivenUp(state) ? { reason: 'a person has given it up' } : null;
+  if (isRestoring(state))
+    return isGivenUp(state) ? { reason: 'a user declared the primary dead' } : null;
   if (isAskedFor(view)) {
     // Prefer the `unusable` cause, so that a primary that cannot run is not reinstated, even if it
     // has the most WAL.
@@ -91,7 +92,7 @@ function whyUntaken(view: View, { report }: ServerView): WhyLost | null {
   const sinceMs = view.situation.observation.phaseSinceMs ?? view.nowMs;
   if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || judgeCandidates(view).fit.length === 0) return null;
   return {
-    reason: `it cannot take the data over: ${report.problem.message}`,
+    reason: `could not take over the data on shared storage: ${report.problem.message}`,
     cause: 'unusable',
   };
 }
@@ -126,13 +127,13 @@ function whyGone(view: View, { lastSeenMs, report }: ServerView): string | null 
   // If a replacement container is reporting, the exit of the previous one is irrelevant.
   const isBack = report !== null && !hasEnded(swarm, report.taskId);
   if (!isBack && isExited(view)) {
-    return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container has ended' : null;
+    return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
   }
   if (report !== null || state.contract === null || !isLeaseOver(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < RECEPTION_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // A primary with enough promises from its peers keeps running without a leading operator.
-  return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease is over' : null;
+  return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease expired' : null;
 }
 
 /** Whether it is certain that the primary cannot be running on its peers' promises. */
@@ -205,5 +206,5 @@ function whyNotAwaited(view: View, recoveryBytes: number): string | null {
   const expectedMs = recoveryBytes / RECOVERY_BYTES_PER_MS;
   const isWorthIt = view.state.sync.guaranteed !== null && expectedMs > RESTART_WORTH_MS;
   if (!isWorthIt || downMs(view) <= 0) return null;
-  return `its crash recovery would take about ${Math.round(expectedMs / 1000)} s, and a standby has everything`;
+  return `crash recovery would take about ${Math.round(expectedMs / 1000)} s, and a standby has all acknowledged commits`;
 }

@@ -30,22 +30,25 @@ export function answerPromise(request: PromiseRequest, self: PromisingSelf): Pro
 
 function reasonToRefuse(request: PromiseRequest, self: PromisingSelf): string | null {
   const { cluster, from, to, term, forMs } = request;
-  if (cluster !== self.cluster) return `this is a server of ${self.cluster}, not of ${cluster}`;
-  if (to !== self.server) return `this is ${self.server}, not ${to}`;
-  if (from === self.server) return `${from} cannot promise to itself`;
+  if (cluster !== self.cluster)
+    return `this server belongs to cluster ${self.cluster}, not ${cluster}`;
+  if (to !== self.server) return `this server is ${self.server}, not ${to}`;
+  if (from === self.server) return `${from} cannot extend its own lease`;
   if (!(forMs > 0 && forMs <= TTL_MAX_MS)) {
-    return `a promise is for more than 0 and at most ${TTL_MAX_MS} ms, not for ${forMs}`;
+    return `invalid lease extension of ${forMs} ms: must be greater than 0 and at most ${TTL_MAX_MS} ms`;
   }
   // The instance manager may have answered a roll call before it restarted.
-  if (self.task === null) return `${self.server} has just started and no leader has spoken to it`;
+  if (self.task === null)
+    return `${self.server} has just started and has not received an assignment from the operator`;
   if (self.term > term) {
-    return `${self.server} has obeyed term ${self.term}; ${from} was primary in term ${term}`;
+    return `${self.server} is already in term ${self.term}, but ${from} was the primary in term ${term}`;
   }
   if (self.task === 'primary' && self.term === term) {
-    return `${self.server} is itself told to be primary in term ${term}`;
+    return `${self.server} is itself the assigned primary for term ${term}`;
   }
   // A new promise would invalidate the roll call answer on which the operator relies.
-  if (self.rollCall !== null) return `${self.server} answers a roll call: a failover has begun`;
+  if (self.rollCall !== null)
+    return `${self.server} cannot extend the lease because a failover has started`;
   return null;
 }
 

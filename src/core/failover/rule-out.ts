@@ -39,7 +39,7 @@ export const canBeRuledOut = (view: View): boolean =>
  * names the peers whose answers are needed.
  */
 export const inDoubt = ({ state, spec }: View, missing: string): string =>
-  `${state.primary ?? ''} may go on by promises of its peers: nobody takes over without an answer of ${missing}; if ${state.primary ?? ''} is dead: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;
+  `${state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}; if ${state.primary ?? ''} is certainly down, run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;
 
 function ruledOutBy(view: View, counts: (server: ServerView) => boolean): RuledOut {
   const { contract } = view.state;

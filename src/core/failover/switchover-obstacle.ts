@@ -21,29 +21,29 @@ export function switchoverObstacle(view: View, target: ServerView): Obstacle | n
     const missing = doubtedBy(view);
     const because =
       missing === null
-        ? `the primary ${primary.name} does not answer or does not accept writes; changing the primary now could lose what only it has`
+        ? `the primary ${primary.name} is not responding or not accepting writes; changing the primary now could lose unreplicated commits`
         : inDoubt(view, missing);
     return { reason: 'PrimaryUnknown', because };
   }
   const late = whyDelayed(target.spec);
   if (late !== null) {
-    const because = `${target.name} does not take over: ${late}; ${wayToTakeOver(target.spec)}`;
+    const because = `${target.name} cannot be promoted: ${late}; ${wayToTakeOver(target.spec)}`;
     return { reason: 'TargetLate', because };
   }
   if (state.fenced.includes(target.name)) {
-    const because = `${target.name} is kept stopped by \`pgswarm fence\``;
+    const because = `${target.name} is fenced by \`pgswarm fence\``;
     return { reason: 'TargetFenced', because };
   }
   if (target.report === null) {
-    return { reason: 'TargetUnknown', because: `${target.name} does not answer` };
+    return { reason: 'TargetUnknown', because: `${target.name} is not responding` };
   }
   if (isShared(view)) return obstacleOnSharedStorage(view, target);
   if (target.asStandby === null) {
-    const because = `${target.name} is not running as a standby (it is ${target.report.postgres.state})`;
+    const because = `${target.name} is not running as a standby (state: ${target.report.postgres.state})`;
     return { reason: 'TargetNotStandby', because };
   }
   if (target.asStandby.systemIdentifier !== state.systemIdentifier) {
-    const because = `${target.name} holds another database cluster (system identifier ${target.asStandby.systemIdentifier})`;
+    const because = `${target.name} contains a different database cluster (system identifier ${target.asStandby.systemIdentifier})`;
     return { reason: 'TargetForeign', because };
   }
   const stream = primary.asPrimary.standbys.find(({ server }) => server === target.name);
@@ -70,11 +70,11 @@ function whyNotStreaming(
   stream: StreamingStandby | undefined,
 ): string {
   if (stream !== undefined) {
-    return `${name} is not streaming from ${primary.name} (it is in ${stream.state})`;
+    return `${name} is not streaming from ${primary.name} (replication state: ${stream.state})`;
   }
   return report?.follows === undefined
     ? `${name} is not streaming from ${primary.name}`
-    : `${name} follows ${report.follows}, and goes over to ${primary.name} first`;
+    : `${name} is streaming from ${report.follows} and must reconnect to ${primary.name} first`;
 }
 
 /** Temporary states in which the target could not carry out a promotion. */
@@ -83,15 +83,18 @@ function momentaryObstacle(
   { name, report, asStandby }: ServerView,
 ): Obstacle | null {
   if (report?.isLeaving === true) {
-    return { reason: 'TargetLeaving', because: `the container of ${name} is being stopped` };
+    return { reason: 'TargetLeaving', because: `the container of ${name} is shutting down` };
   }
   if (asStandby?.heldBy !== undefined) {
-    return { reason: 'ReplayHeld', because: `${name} replays nothing: ${asStandby.heldBy}` };
+    return {
+      reason: 'ReplayHeld',
+      because: `WAL replay on ${name} is blocked: ${asStandby.heldBy}`,
+    };
   }
   const isBound = state.contract !== null && (report?.protocol ?? 1) < PROTOCOL_OF_HANDOVER;
   const promiseLeftMs = isBound ? (report?.promiseLeftMs ?? null) : null;
   if (promiseLeftMs === null) return null;
-  const because = `${name} has just started, or has promised the primary to wait: ${(promiseLeftMs / 1000).toFixed(1)} s more`;
+  const because = `${name} cannot be promoted for another ${(promiseLeftMs / 1000).toFixed(1)} s because it recently started or extended the primary's lease`;
   return { reason: 'TargetPromised', because };
 }
 
@@ -102,7 +105,7 @@ function lagObstacle(
 ): Obstacle | null {
   const lag = lagBytes(lsn, replayedLsn);
   if (lag > limit) {
-    const because = `${name} is ${lag} bytes behind, more than switchover.maxLag allows (${limit} bytes)`;
+    const because = `${name} is ${lag} bytes behind, which exceeds switchover.maxLag (${limit} bytes)`;
     return { reason: 'TargetLagging', because };
   }
   return null;

@@ -35,7 +35,7 @@ export function followedBy(view: View, server: ServerView): Followed {
   if (wanted.server === primary || !namesInSyncSets(view.state).includes(server.name)) {
     return wanted;
   }
-  return { server: primary, because: 'a commit may still wait for it' };
+  return { server: primary, because: 'the server is still a synchronous standby' };
 }
 
 /** The upstream that a standby should use once it is in no synchronous set. */
@@ -98,8 +98,15 @@ export function followingOf(view: View, server: ServerView): Following | null {
   if (followed === spec.upstream) return { server: followed };
   const wanted = followedBy(view, server);
   const because =
-    wanted.server === followed ? wanted.because : `it is about to follow ${wanted.server}`;
-  return { server: followed, because: because ?? `${spec.upstream} is not above it now` };
+    wanted.server === followed
+      ? wanted.because
+      : `the standby is about to switch to ${wanted.server}`;
+  return {
+    server: followed,
+    because:
+      because ??
+      `${spec.upstream} is not currently upstream of this standby in the replication tree`,
+  };
 }
 
 const treeOf = ({ spec, state }: View): Tree => ({
@@ -113,14 +120,14 @@ const treeOf = ({ spec, state }: View): Tree => ({
 function whyDirect(view: View, server: ServerView): string | null {
   const { name, spec, lastReport, asStandby } = server;
   // Until the standby is consistent, it may need WAL that only the primary is certain to have.
-  if (asStandby === null) return 'it does not run as a standby yet';
+  if (asStandby === null) return 'the server is not running as a standby yet';
   if ((lastReport?.protocol ?? 1) < PROTOCOL_OF_CASCADING) {
-    return 'its instance manager is of an earlier version, which follows only the primary';
+    return 'the server runs an earlier pgswarm version that does not support cascading replication';
   }
-  if (spec.late?.replication === 'archive') return 'it is fed from the archives';
+  if (spec.late?.replication === 'archive') return 'the standby receives WAL only from the archive';
   const { change, request } = view.state;
-  if (name === change?.to || name === request?.to) return 'it is to become primary';
-  return name === view.spec.primary ? 'it is the declared primary' : null;
+  if (name === change?.to || name === request?.to) return 'the standby is about to be promoted';
+  return name === view.spec.primary ? 'the server is the declared primary' : null;
 }
 
 /**
@@ -140,9 +147,9 @@ function whyTooFew(view: View, server: ServerView): string | null {
       flawOfUpstream(view, name, isKept) === null,
   );
   if (direct.length >= needed) return null;
-  const wanted = needed === 1 ? 'a standby' : `${needed} standbys`;
-  const who = direct.map(({ name }) => name).join(' and ') || 'no other one';
-  return `${wanted} that can take over must follow the primary itself, and ${who} does`;
+  const wanted = needed === 1 ? 'one promotable standby' : `${needed} promotable standbys`;
+  const who = direct.map(({ name }) => name).join(' and ') || 'none';
+  return `at least ${wanted} must stream directly from the primary (other direct standbys: ${who})`;
 }
 
 // ── upstream eligibility ─────────────────────────────────────────────────────────────────────
@@ -159,15 +166,15 @@ function flawOf(view: View, upstream: string, server: ServerView): string | null
 function flawOfUpstream(view: View, name: string, isKept: boolean): string | null {
   const server = view.servers.find((each) => each.name === name);
   if (server === undefined) return `${name} is not in the spec`;
-  if (isDelayed(server.spec)) return `${name} is delayed on purpose`;
-  if (view.state.fenced.includes(name)) return `${name} is kept stopped by \`pgswarm fence\``;
+  if (isDelayed(server.spec)) return `${name} is a delayed standby`;
+  if (view.state.fenced.includes(name)) return `${name} is fenced by \`pgswarm fence\``;
   // A new leading operator may not have received every server's report yet.
   if (server.report === null) {
-    return isKept && !isIntroduced(view) ? null : `${name} does not answer`;
+    return isKept && !isIntroduced(view) ? null : `${name} is not responding`;
   }
-  if (server.asStandby === null) return `${name} does not run as a standby`;
+  if (server.asStandby === null) return `${name} is not running as a standby`;
   if ((server.report.protocol ?? 1) < PROTOCOL_OF_CASCADING) {
-    return `the instance manager of ${name} is of an earlier version`;
+    return `${name} runs an earlier pgswarm version`;
   }
   if (server.report.strayLsn !== undefined) {
     return `${name} has replayed WAL that its upstream never wrote`;
@@ -196,15 +203,17 @@ function flawOfStream(view: View, { name }: ServerView, isKept: boolean): string
   if (isKept) return flawOfKept(view, name, feed?.isStreaming === false ? forMs : 0);
   return feed?.isStreaming === true && forMs >= SETTLED_MS
     ? null
-    : `${name} has to stream for ${SETTLED_MS / 1000} s without a break first`;
+    : `${name} must first stream for ${SETTLED_MS / 1000} s without interruption`;
 }
 
 function flawOfKept(view: View, name: string, brokenForMs: number): string | null {
-  if (isMissed(name, view)) return `commits wait for ${name}, which does not stream`;
+  if (isMissed(name, view)) return `commits are waiting for ${name}, which is not streaming`;
   // Count only the time with a primary. Without one, switching upstream would gain nothing.
   const { obeyingSinceMs } = view.situation.observation;
   const thereForMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
-  return Math.min(brokenForMs, thereForMs) >= BROKEN_MS ? `${name} does not stream itself` : null;
+  return Math.min(brokenForMs, thereForMs) >= BROKEN_MS
+    ? `${name} is not streaming from its own upstream`
+    : null;
 }
 
 /** Whether commits lack a synchronous quorum and this standby is one of the missing members. */
@@ -225,7 +234,7 @@ function isMissed(name: string, { state, primary }: View): boolean {
 function flawOfFeed(view: View, upstream: string, server: ServerView): string | null {
   const feed = view.situation.observation.feeds?.[server.name];
   if (feed === undefined) return null;
-  const flaw = `nothing came from ${upstream}, and it is tried again later`;
+  const flaw = `no WAL was received from ${upstream}; the connection will be retried later`;
   if (feed.from === upstream) {
     return !feed.isStreaming && view.nowMs - feed.sinceMs >= BROKEN_MS ? flaw : null;
   }

@@ -17,10 +17,10 @@ export function whyDelayed({ late }: ServerSpec): string | null {
   const { replication, applyDelayMs } = late;
   return [
     ...(replication === 'archive'
-      ? ['it is fed from the archive alone (replication: archive)']
+      ? ['the standby receives WAL only from the archive (replication: archive)']
       : []),
     ...(applyDelayMs > 0
-      ? [`it is delayed by ${formatDuration(applyDelayMs)} on purpose (applyDelay)`]
+      ? [`WAL replay is delayed by ${formatDuration(applyDelayMs)} (applyDelay)`]
       : []),
   ].join(', and ');
 }
@@ -32,7 +32,7 @@ export function wayToTakeOver({ name, late }: ServerSpec): string {
     ...(late?.hotStandby === false ? ['`hotStandby: false`'] : []),
     ...((late?.applyDelayMs ?? 0) > 0 ? ['`applyDelay`'] : []),
   ];
-  return `take ${fields.join(' and ')} out of the entry of ${name} under spec.servers, and it can take over as soon as it has caught up`;
+  return `to allow promotion, remove ${fields.join(' and ')} from ${name} in spec.servers and wait for the standby to catch up`;
 }
 
 /**
@@ -60,5 +60,5 @@ export function isKeepingUp({ name, spec, asStandby }: ServerView, view: View): 
 export function describeFeed({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;
-  return delayMs === 0 ? feed : `${feed}, delayed by ${formatDuration(delayMs)} on purpose`;
+  return delayMs === 0 ? feed : `${feed}, delayed by ${formatDuration(delayMs)}`;
 }

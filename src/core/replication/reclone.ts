@@ -27,27 +27,29 @@ export function recloneOrder(view: View, { name }: ServerView): string | null {
 /** Why a requested reclone must wait; null if it can proceed. */
 export function whyNotYet({ name, server }: RecloneAsked, { state }: View): string | null {
   if (state.paused !== null) return 'the cluster is paused';
-  if (state.fenced.includes(name)) return 'it is kept stopped';
-  if (state.change !== null) return `a ${state.change.kind} is under way`;
-  if (state.restore !== null) return 'a restore is under way';
-  return server?.report == null ? 'it does not answer' : null;
+  if (state.fenced.includes(name)) return 'the server is fenced';
+  if (state.change !== null) return `a ${state.change.kind} is in progress`;
+  if (state.restore !== null) return 'a restore is in progress';
+  return server?.report == null ? 'the server is not responding' : null;
 }
 
 /** Why this server's instance manager cannot reclone; null if it can or is not reporting. */
 export function whyUnable({ name, report }: ServerView, { spec }: View): string | null {
   if (report === null || (report.protocol ?? 1) >= PROTOCOL_OF_RECLONE) return null;
-  return `${name} runs an earlier version of pgswarm, which cannot replace its data; first: pgswarm upgrade ${spec.cluster}`;
+  return `${name} runs an earlier version of pgswarm that does not support recloning; first run: pgswarm upgrade ${spec.cluster}`;
 }
 
 /** The outcome of a completed or obsolete request; null while it is pending. */
 export function whyRecloneOver({ name, id, server }: RecloneAsked, view: View): string | null {
-  if (server === null) return `${name} is not in the spec any more`;
-  if (name === view.state.primary) return `${name} has become primary: its data is not replaced`;
+  if (server === null) return `${name} is no longer in the spec`;
+  if (name === view.state.primary)
+    return `${name} has become the primary, so the reclone was cancelled`;
   const { report, volume } = server;
   if (report === null) return null;
-  if (volume?.kind === 'empty') return `the volume of ${name} is empty: it is filled anew`;
+  if (volume?.kind === 'empty')
+    return `the data volume of ${name} is empty and will be cloned from the primary`;
   const because = whyUnable(server, view);
-  if (because !== null) return `${because}; nothing was changed there`;
+  if (because !== null) return `${because}; the server's data was not changed`;
   if (report.reclonedFor !== id || !isFollowing(server, view)) return null;
-  return `${name} has been cloned again and follows the primary`;
+  return `${name} was recloned and is replicating from the primary`;
 }

@@ -192,7 +192,9 @@ export function unsafeSlotsOf(view: View): { readonly unsafeSlots?: readonly Uns
 export function withoutSlots(view: View, successor: string | null): string {
   const target = view.servers.find(({ name }) => name === successor);
   const names = target === undefined ? [] : lostWith(view, target).map(({ name }) => name);
-  return names.length === 0 ? '' : `; it has no copy of the logical slots ${names.join(', ')}`;
+  return names.length === 0
+    ? ''
+    : `; logical replication slots missing on the new primary: ${names.join(', ')}`;
 }
 
 /** Messages that describe what `successor` will lack as primary; empty if it lacks nothing. */
@@ -211,22 +213,25 @@ function slotsLeftBehind(view: View, target: ServerView): readonly string[] {
     const names = slots.slice(0, NAMES_MAX).map(({ name }) => name);
     if (slots.length === 0) return [];
     return [
-      `Not on the new primary: logical replication slots (${listNames({ count: slots.length, names })}). ${why} Whoever reads from them gets an error until they are made there.`,
+      `The new primary will be missing logical replication slots (${listNames({ count: slots.length, names })}). ${why} Their consumers will fail until the slots are recreated.`,
     ];
   };
   if (version < FAILOVER_SLOTS_SINCE) {
-    return sentence(lost, `PostgreSQL ${version} has no copies of them on standbys; 17 has.`);
+    return sentence(
+      lost,
+      `PostgreSQL ${version} cannot synchronize slots to standbys; this requires version 17 or later.`,
+    );
   }
   return [
     ...sentence(
       lost.filter(({ failover }) => !failover),
-      'They were made without failover => true.',
+      'The slots were created without failover => true.',
     ),
     ...sentence(
       lost.filter(({ failover }) => failover),
       areCopied(view)
-        ? `${target.name} has no copy of them yet.`
-        : 'The spec sets hot_standby_feedback or sync_replication_slots to off, or wal_level is not logical: standbys have no copies.',
+        ? `The slots have not been synchronized to ${target.name} yet.`
+        : 'Slot synchronization is disabled because hot_standby_feedback or sync_replication_slots is off, or wal_level is not logical.',
     ),
   ];
 }

@@ -88,10 +88,10 @@ export function failoverQuorum(
   const where =
     number >= names.length
       ? `every commit is on ${names.join(' and ')}`
-      : `a commit may be on no more than ${describeSet(guaranteed)}`;
+      : `a commit may exist on only ${describeSet(guaranteed)}`;
   return {
     isEnough: false,
-    missing: `${where}, so ${who} must answer first; missing: ${silent.join(', ')}`,
+    missing: `${where}, so failover requires a response from ${who}; missing: ${silent.join(', ')}`,
   };
 }
 

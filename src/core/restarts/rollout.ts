@@ -46,14 +46,14 @@ export function whyNotNow(view: View, server: string): string | null {
     ({ name }) => name !== server && name !== state.primary && !state.fenced.includes(name),
   );
   if (server !== state.primary && primary?.asPrimary == null) {
-    return 'the primary does not accept writes';
+    return 'the primary is not accepting writes';
   }
   if (isBehindLimits(view, server)) {
-    return `${server} has not replayed yet that the primary has lower limits`;
+    return `${server} has not yet replayed the WAL record that lowers the primary's limits`;
   }
   if (isTooLow(view, server)) return null;
   const away = others.find((each) => !isFollowing(each, view));
-  if (away !== undefined) return `${away.name} does not follow the primary`;
+  if (away !== undefined) return `${away.name} is not replicating from the primary`;
   const going = others.find((each) => isBeingReplaced(each, view));
   if (going !== undefined) return `the container of ${going.name} is being replaced`;
   const { synchronous } = spec.replication;
@@ -61,7 +61,7 @@ export function whyNotNow(view: View, server: string): string | null {
   const left = others.filter((each) => !isDelayed(each.spec)).length;
   return left >= synchronous.number
     ? null
-    : `commits wait for ${synchronous.number} standbys (synchronous.durability: required), and without ${server} there are ${left}; pgswarm restart ${spec.cluster} ${server} does it all the same`;
+    : `restarting ${server} would block commits (synchronous.durability: required; standbys needed: ${synchronous.number}, remaining: ${left}); to restart anyway, run: pgswarm restart ${spec.cluster} ${server}`;
 }
 
 /**

@@ -33,7 +33,7 @@ export const archiveRules: readonly Rule[] = [
   rule<readonly Failing[]>({
     id: 'archive-failing',
     section: 'archive',
-    about: 'A server’s WAL is not archived; PostgreSQL keeps it and tries again.',
+    about: 'WAL archiving is failing on a server. PostgreSQL retains the WAL and retries.',
     when: (view) =>
       someOf(view, ({ failure, waiting }, server) =>
         failure === null || failure.forMs < FAILING_AFTER_MS ? null : { server, failure, waiting },
@@ -42,7 +42,7 @@ export const archiveRules: readonly Rule[] = [
       failing
         .map(
           ({ server, failure, waiting }) =>
-            `${server} has archived nothing for ${duration(failure.forMs)}, ${files(waiting)}: ${failure.message}`,
+            `WAL archiving on ${server} has been failing for ${duration(failure.forMs)} (${files(waiting)}): ${failure.message}`,
         )
         .join('; '),
     condition: ([first]) => notArchived(first?.failure.reason ?? 'ArchiveFailing'),
@@ -50,23 +50,23 @@ export const archiveRules: readonly Rule[] = [
   rule<readonly string[]>({
     id: 'archive-pause-over',
     section: 'archive',
-    about: 'The time is over for which a person has paused archiving.',
+    about: 'Resumes WAL archiving when a pause expires.',
     when: (view) => {
       const over = pausesOver(view);
       return over.length === 0 ? null : over;
     },
-    because: (servers) =>
-      `the time is over for which archiving was paused on ${servers.join(', ')}`,
+    because: (servers) => `the archiving pause on ${servers.join(', ')} has expired`,
     steps: (servers, view) =>
       recorded(archiveResumed(view.state, servers), {
-        summary: `note that archiving goes on on ${servers.join(', ')}`,
-        message: `archiving goes on on ${servers.join(', ')}: the time of the pause is over`,
+        summary: `resume archiving on ${servers.join(', ')}`,
+        message: `archiving resumed on ${servers.join(', ')} because the pause expired`,
       }),
   }),
   rule<readonly Paused[]>({
     id: 'archive-paused',
     section: 'archive',
-    about: 'A person has paused archiving; it goes on by itself when the time is over.',
+    about:
+      'A user has paused WAL archiving. Archiving resumes automatically when the pause expires.',
     when: (view) =>
       someOf(view, ({ pausedLeftMs }, server) =>
         pausedLeftMs === null ? null : { server, leftMs: pausedLeftMs },
@@ -75,9 +75,9 @@ export const archiveRules: readonly Rule[] = [
       paused
         .map(({ server, leftMs }) => {
           const by = state.archivePauses[server]?.by;
-          return `archiving on ${server} is paused${by === undefined ? '' : ` by ${by}`} for ${duration(leftMs)} more`;
+          return `archiving on ${server} is paused${by === undefined ? '' : ` by ${by}`} for another ${duration(leftMs)}`;
         })
-        .concat(`end it: pgswarm archive resume ${spec.cluster}`)
+        .concat(`to resume now, run: pgswarm archive resume ${spec.cluster}`)
         .join('; '),
     condition: notArchived('ArchivingPaused'),
   }),
@@ -85,19 +85,19 @@ export const archiveRules: readonly Rule[] = [
     id: 'recovery-window-broken',
     section: 'archive',
     about:
-      'There is a backup, and no server’s archive leads from it to everything that was archived since.',
+      'A backup exists, but no archive has continuous WAL from that backup to the latest archived segment.',
     when: ({ servers }) => {
       const best = bestWindow(servers.flatMap(({ report }) => report?.archive?.window ?? []));
       return best?.isDisturbed === true ? best.because : null;
     },
     because: (missing, { spec }) =>
-      `not every point in time can be restored: ${missing}; a new backup opens a new window: pgswarm backup ${spec.cluster}`,
+      `the recovery window is incomplete: ${missing}; to start a new window, take a backup: pgswarm backup ${spec.cluster}`,
     condition: { type: 'RecoveryWindow', reason: 'WalMissing' },
   }),
   rule<OffSiteTrouble>({
     id: 'off-site-behind',
     section: 'archive',
-    about: 'The copy off site does not go on, or is far behind.',
+    about: 'Off-site uploads are failing or lagging.',
     when: offSiteTrouble,
     because: ({ because }) => because,
     condition: ({ reason }) => ({ type: 'OffSiteCopy', reason }),

@@ -18,7 +18,7 @@ export const backupRules: readonly Rule[] = [
   rule<BackupResult>({
     id: 'backup-end',
     section: 'backup',
-    about: 'A server has taken a backup, or could not.',
+    about: 'Records the result of a completed or failed backup.',
     when: (view) => {
       const begun = view.state.backup?.begun ?? null;
       const server = view.servers.find(({ name }) => name === begun?.server);
@@ -26,7 +26,7 @@ export const backupRules: readonly Rule[] = [
       const { id } = begun.order;
       const result = { id, server: begun.server, at: view.situation.now };
       if (server === undefined) {
-        return { ...result, problem: 'the server is not in the spec any more' };
+        return { ...result, problem: 'the server is no longer in the spec' };
       }
       const work = server.report?.backup ?? null;
       if (work?.id !== id || work.state === 'running') return null;
@@ -35,15 +35,14 @@ export const backupRules: readonly Rule[] = [
     because: (result) => wordsOf(result),
     steps: (result, view) =>
       recorded(backupEnded(view.state, result), {
-        summary: `note how backup ${result.id} ended`,
+        summary: `record the result of backup ${result.id}`,
         message: wordsOf(result),
       }),
   }),
   rule<Choice>({
     id: 'backup-begin',
     section: 'backup',
-    about:
-      'A backup was asked for, and no restarts are under way: a server begins to take it, a standby if there is one.',
+    about: 'Starts a requested backup, preferably on a standby, once no restart is in progress.',
     when: (view) => {
       const { backup, change, restart } = view.state;
       if (backup === null || backup.begun !== null) return null;
@@ -55,30 +54,31 @@ export const backupRules: readonly Rule[] = [
     steps: ({ server: { name }, order }, view) =>
       recorded(backupBegun(view.state, { server: name, order }), {
         summary: `take backup ${order.id} on ${name}`,
-        message: `${name} takes ${describe(order)}: ${order.because}`,
+        message: `${name} started ${describe(order)}: ${order.because}`,
       }),
   }),
   rule<BackupTask>({
     id: 'backup-waits',
     section: 'backup',
-    about: 'A backup is being taken, or waits for a server that can take it.',
+    about: 'A backup is running or is waiting for an available server.',
     when: ({ state }) => state.backup,
     because: ({ begun, request }, view) => {
-      if (begun === null) return `a backup waits for ${awaitedIn(view, request)}`;
+      if (begun === null) return `a backup is waiting for ${awaitedIn(view, request)}`;
       const work = view.servers.find(({ name }) => name === begun.server)?.report?.backup ?? null;
-      const words = work?.id === begun.order.id ? work.words : 'it has not begun yet';
-      return `${begun.server} takes backup ${begun.order.id}: ${words}`;
+      const words = work?.id === begun.order.id ? work.words : 'not started yet';
+      return `${begun.server} is taking backup ${begun.order.id}: ${words}`;
     },
   }),
   rule<BackupTrouble>({
     id: 'backup-not-recent',
     section: 'backup',
-    about: 'The last backup has failed, or a schedule has long waited for one.',
+    about: 'The last backup failed, or a scheduled backup is overdue.',
     when: ({ state, situation }) => {
       const dueAt = Object.values(state.schedules).flatMap(({ nextDueAt }) => nextDueAt ?? []);
       return backupTrouble(state.lastBackup, dueAt, situation.now);
     },
-    because: ({ message }, { spec }) => `${message}; take one: pgswarm backup ${spec.cluster}`,
+    because: ({ message }, { spec }) =>
+      `${message}; to take a backup, run: pgswarm backup ${spec.cluster}`,
     condition: ({ reason }) => ({ type: 'BackupRecent', reason }),
   }),
 ];
@@ -109,8 +109,8 @@ export const awaitedIn = (
   { server }: Pick<BackupRequest, 'server'>,
 ): string =>
   restart === null
-    ? (server ?? 'a server that runs')
-    : `the end of the restarts (${restart.servers.join(', ')})`;
+    ? (server ?? 'a running server')
+    : `the restart of ${restart.servers.join(', ')} to finish`;
 
 /** PostgreSQL must accept connections. On shared storage, it runs only on the primary. */
 const isAble = (server: ServerView, view: View): boolean =>
@@ -130,7 +130,7 @@ function orderFor(view: View, { request }: BackupTask, server: ServerView): Back
     bytesPerSecondMax,
     compression: view.spec.archive.compression,
     parent: request.incremental ? newestOn(server) : null,
-    because: `asked for by ${by}`,
+    because: `requested by ${by}`,
     spec: view.situation.record.document,
   };
 }
@@ -150,9 +150,9 @@ function newestOn({ report }: ServerView): string | null {
 const describe = ({ id, method, parent }: BackupOrder): string =>
   parent === null
     ? `${method} backup ${id}`
-    : `${method} backup ${id}, the changes since ${parent}`;
+    : `${method} backup ${id} (incremental, based on ${parent})`;
 
 const wordsOf = ({ id, server, problem }: BackupResult): string =>
   problem === null
-    ? `backup ${id} is complete on ${server}, and verified`
-    : `backup ${id} on ${server} has failed: ${problem}`;
+    ? `backup ${id} completed on ${server} and was verified`
+    : `backup ${id} on ${server} failed: ${problem}`;

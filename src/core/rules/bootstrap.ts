@@ -64,11 +64,11 @@ function whyUnknown(server: ServerView, view: View): string | null {
   const { name, report, asStandby } = server;
   if (report === null) return silenceOf(server, view);
   if (goesBack(report)) {
-    return `${name} goes back from a restore that nobody has accepted to the data from before`;
+    return `${name} is reverting to its original data because a restore was never accepted`;
   }
   // Until the standby has read all its local WAL, its reported LSN may be too low.
   const isReading = asStandby !== null && receivedBy(server) === null;
-  return isReading ? `${name} still reads its own WAL` : null;
+  return isReading ? `${name} is still replaying local WAL` : null;
 }
 
 /**
@@ -94,7 +94,7 @@ function strayVolume(view: View): string | null {
   for (const server of view.servers) {
     const tag = tagOf(server);
     if (tag === null || (tag.cluster === view.spec.cluster && tag.server === server.name)) continue;
-    return `the data volume of ${server.name} belongs to server ${tag.server} of cluster ${tag.cluster}; put the right volume back`;
+    return `the data volume of ${server.name} belongs to server ${tag.server} of cluster ${tag.cluster}; attach the correct volume`;
   }
   return null;
 }
@@ -102,8 +102,10 @@ function strayVolume(view: View): string | null {
 function differentClusters(tags: readonly VolumeTag[]): string | null {
   const identifiers = new Set(tags.map(({ systemIdentifier }) => systemIdentifier));
   if (identifiers.size === 1) return null;
-  const held = tags.map((tag) => `${tag.server} holds ${tag.systemIdentifier}`).join(', ');
-  return `the volumes hold different database clusters (${held}); remove the volume that is not wanted`;
+  const held = tags
+    .map((tag) => `${tag.server} has system identifier ${tag.systemIdentifier}`)
+    .join(', ');
+  return `the volumes contain different database clusters (${held}); remove the volume that does not belong to this cluster`;
 }
 
 /** The declared primary must be the server with the most recent data. */
@@ -113,14 +115,14 @@ function laterData(view: View, tags: readonly VolumeTag[]): string | null {
   const own = declared === undefined || tagOf(declared) === null ? null : positionOf(declared);
   if (own === null) {
     const other = tags.find(({ server }) => server !== primary)?.server ?? '';
-    return `the volume of the declared primary ${primary} holds no data, but that of ${other} does; declare ${other} as primary`;
+    return `the declared primary ${primary} has no data, but ${other} does; declare ${other} as primary`;
   }
   for (const server of view.servers) {
     if (server === declared || tagOf(server) === null) continue;
     const position = positionOf(server);
-    if (position === null) return `it is not known yet how far the data of ${server.name} goes`;
+    if (position === null) return `the WAL position of ${server.name} is not yet known`;
     if (isAhead(position, own)) {
-      return `${server.name} ${position.isOpen ? 'was primary and did not stop in order: it may have' : 'has'} later data (${describe(position)}) than the declared primary ${primary} (${describe(own)}); declare ${server.name} as primary, and change back when both run`;
+      return `${server.name} ${position.isOpen ? 'was the primary and did not shut down cleanly, so it may have' : 'has'} newer data (${describe(position)}) than the declared primary ${primary} (${describe(own)}); declare ${server.name} as primary, and switch back once both servers are running`;
     }
   }
   return null;
@@ -162,21 +164,21 @@ const fillingFrom = (
  * A restored cluster starts a new timeline without a backup, so the message suggests taking one.
  */
 function firstPrimaryText({ name }: ServerView, { spec: { bootstrap, cluster } }: View): string {
-  if (bootstrap === undefined) return `${name} has been initialised and is the first primary`;
+  if (bootstrap === undefined) return `${name} was initialized and is the first primary`;
   const from = describeOrder(bootstrap.restore);
-  return `${name} has been restored from ${from}, and is the first primary; its archive begins here and has no backup yet: pgswarm backup ${cluster}`;
+  return `${name} was restored from ${from}, and is the first primary; the new cluster has no backup yet, so run: pgswarm backup ${cluster}`;
 }
 
 export const bootstrapRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'initialised',
     section: 'bootstrap',
-    about: 'The first primary’s data directory is complete: it begins term 1.',
+    about: 'Starts the first primary, in term 1, once its data directory is complete.',
     when: (view) => {
       const server = view.servers.find(({ name }) => name === view.state.initialising);
       return server !== undefined && isNew(view) && tagOf(server) !== null ? server : null;
     },
-    because: ({ name }) => `${name} has been initialised`,
+    because: ({ name }) => `${name} has been initialized`,
     steps: (server, view) => {
       const tags = [tagOf(server)].filter((tag) => tag !== null);
       return recorded(firstOf(view, server, { kind: 'initialised', tags }), {
@@ -189,11 +191,11 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'volume-unusable',
     section: 'bootstrap',
     about:
-      'A data volume holds something else, or cannot be used. Nothing is ever initialised over it.',
+      'A data volume contains unexpected files or cannot be used. Such a volume is never overwritten.',
     when: (view) => (isNew(view) ? unusable(view) : null),
     because: ({ name, nodeName, volume }) => {
       const detail = volume?.kind === 'foreign' || volume?.kind === 'unusable' ? volume.detail : '';
-      return `the data volume of ${name} on ${nodeName ?? 'its node'} is refused: ${detail}`;
+      return `could not use the data volume of ${name} on ${nodeName ?? 'its node'}: ${detail}`;
     },
     condition: ({ volume }) =>
       notReady(volume?.kind === 'foreign' ? 'VolumeForeign' : 'VolumeUnusable'),
@@ -202,20 +204,20 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'adopt-kept-volumes',
     section: 'bootstrap',
     about:
-      'The cluster is new to the store but its volumes hold its data: the declared primary is started on it, if none has later data.',
+      'Starts the declared primary of a recreated cluster on its existing data, provided that no other server has newer data.',
     when: (view) => {
       const found = kept(view);
       return found?.obstacle === null && unusable(view) === null ? found : null;
     },
     because: ({ tags }) =>
-      `${tags.map(({ server }) => server).join(' and ')} hold this cluster’s data`,
+      `found existing data for this cluster on ${tags.map(({ server }) => server).join(' and ')}`,
     steps: ({ tags }, view) => {
       const { primary } = view.spec;
       const server = view.servers.find(({ name }) => name === primary);
-      if (server === undefined) throw new Error(`${primary} is not a server of the spec`);
+      if (server === undefined) throw new Error(`server ${primary} is not in the spec`);
       return recorded(firstOf(view, server, { kind: 'adopted', tags }), {
-        summary: `start ${primary} as primary on the data in its volume`,
-        message: `${primary} goes on as primary with the data kept in its volume`,
+        summary: `start ${primary} as primary with its existing data`,
+        message: `starting ${primary} as primary with its existing data`,
       });
     },
   }),
@@ -223,7 +225,7 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'kept-volumes-refused',
     section: 'bootstrap',
     about:
-      'The volumes hold data, but the declared primary is not the server with the latest of it.',
+      'The volumes contain existing data, but the declared primary does not have the newest data.',
     when: (view) => {
       const found = kept(view);
       return found?.obstacle == null ? null : found;
@@ -234,17 +236,17 @@ export const bootstrapRules: readonly Rule[] = [
   rule<readonly ServerView[]>({
     id: 'initialise',
     section: 'bootstrap',
-    about: 'Every volume has been seen to be empty: the declared primary is initialised.',
+    about: 'Initializes the declared primary once every server has reported an empty data volume.',
     when: (view) => {
       const isEmpty = view.servers.every(({ volume }) => volume?.kind === 'empty');
       return isNew(view) && initialisingOf(view) === null && isEmpty ? view.servers : null;
     },
-    because: () => 'all data volumes are empty and the cluster was never initialised',
+    because: () => 'all data volumes are empty and the cluster was never initialized',
     steps: (_, view) => {
       const { primary, bootstrap } = view.spec;
       const filling =
         bootstrap === undefined
-          ? { summary: `initialise ${primary} with initdb`, message: `initialising ${primary}` }
+          ? { summary: `initialize ${primary} with initdb`, message: `initializing ${primary}` }
           : fillingFrom(primary, bootstrap.restore);
       return recorded(beginInitialising(view.state, primary), {
         summary: filling.summary,
@@ -255,18 +257,19 @@ export const bootstrapRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'await-initialise',
     section: 'bootstrap',
-    about: 'The first primary is being initialised.',
+    about: 'The first primary is being initialized.',
     when: (view) =>
       view.servers.find(({ name }) => isNew(view) && name === view.state.initialising) ?? null,
     because: ({ name, report }) =>
       report?.problem?.message ??
-      `${name} is being initialised${report === null ? '; it does not answer. To begin with another server, take it out of spec.servers' : ''}`,
+      `${name} is being initialized${report === null ? ` but is not responding; to initialize a different server, remove ${name} from spec.servers` : ''}`,
     condition: notReady('Initialising'),
   }),
   rule<string>({
     id: 'await-servers',
     section: 'bootstrap',
-    about: 'Before the first primary is chosen, every server must have said what its volume holds.',
+    about:
+      'Waits for every server to report the contents of its data volume before choosing the first primary.',
     when: (view) => {
       const unknown = view.servers.flatMap((server) => whyUnknown(server, view) ?? []);
       return isNew(view) && unknown.length > 0 ? unknown.join('; ') : null;
@@ -277,11 +280,11 @@ export const bootstrapRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'await-database',
     section: 'bootstrap',
-    about: 'The primary accepts writes, but the declared database or its owner is not there yet.',
+    about: 'The primary accepts writes, but the declared database or its owner does not exist yet.',
     when: ({ primary }) => (primary?.asPrimary?.isProvided === false ? primary : null),
     because: ({ name, report }, { spec: { postgres } }) =>
       report?.problem?.message ??
-      `${name} is making the database ${postgres.database} and its owner ${postgres.owner}`,
+      `${name} is creating the database ${postgres.database} and its owner ${postgres.owner}`,
     condition: notReady('DatabaseMissing'),
   }),
 ];

@@ -6,7 +6,7 @@ export const certificateRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'certificate-unusable',
     section: 'configuration',
-    about: 'The secret of `spec.tls.secret` holds no certificate that can be used.',
+    about: 'The secret named by `spec.tls.secret` does not contain a usable certificate.',
     when: ({ servers }) =>
       servers.find(({ report }) => report?.certificateProblem !== undefined) ?? null,
     because: ({ name, report }) => `${name}: ${report?.certificateProblem ?? ''}`,

@@ -31,17 +31,17 @@ function sentence({ server, seen }: Found, { primary }: View): string {
   const versions = seen.changed
     .map(
       ({ collation, recorded, actual }) =>
-        `${collation ?? 'its collation'} was version ${recorded} and is ${actual} in this image`,
+        `${collation ?? 'the default collation'} was created with version ${recorded}, but the image provides version ${actual}`,
     )
     .join(', ');
   const indexes =
     seen.indexes.count === 0
-      ? 'no index is sorted by it'
-      : `indexes may miss rows (${listNames(seen.indexes)})`;
+      ? 'no indexes are affected'
+      : `index scans may miss rows (${listNames(seen.indexes)})`;
   const cure =
     server === primary
-      ? `In that database: ${repairOf(seen)}`
-      : `Give ${server.name} the image of ${primary?.name ?? 'the primary'}`;
+      ? `To fix this, run in that database: ${repairOf(seen)}`
+      : `Run ${server.name} with the same image as ${primary?.name ?? 'the primary'}`;
   return `${server.name}, database ${seen.database}: ${versions}; ${indexes}. ${cure}`;
 }
 
@@ -50,7 +50,7 @@ export const collationRules: readonly Rule[] = [
     id: 'collations-differ',
     section: 'servers',
     about:
-      'Indexes were built with another version of the collation library than the image has: they may miss rows.',
+      'Indexes were built with a different collation library version than the image provides, so index scans may miss rows.',
     when: (view) => {
       const found = differing(view);
       return found.length === 0 ? null : found;

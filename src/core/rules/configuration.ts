@@ -99,16 +99,16 @@ interface Beginning {
 function whyNotYet(view: View, beginning: Beginning): string | null {
   const { state, situation, generation } = view;
   const { rollouts } = state;
-  if (refusalsIn(view).length > 0) return 'a server has refused its settings';
+  if (refusalsIn(view).length > 0) return 'a server rejected the new settings';
   const untold = view.servers.find((each) => !isTold(view, each));
-  if (untold !== undefined) return `${untold.name} has not been told the settings yet`;
+  if (untold !== undefined) return `${untold.name} has not received the new settings yet`;
   if (state.backup?.begun != null) return 'a backup is being taken';
   if (state.load?.begun != null) return 'a dump is being loaded';
   const isEnough =
     rollouts?.generation === generation &&
     Date.parse(situation.now) - Date.parse(rollouts.since) < heldBackMs(rollouts.count);
   if (isEnough) {
-    return `${rollouts.count} rounds of restarts have not brought it into force`;
+    return `the change has not taken effect after ${rollouts.count} rolling restarts`;
   }
   return whyNotInPlace(view, beginning) ?? whyNotNow(view, beginning.server);
 }
@@ -122,7 +122,7 @@ function whyNotInPlace(view: View, { server, primary }: Beginning): string | nul
   const kept = fencedSuccessorOf(view)?.name;
   if (kept === undefined) return null;
   const { cluster } = view.spec;
-  return `${kept} could take over meanwhile, and is kept stopped: pgswarm unfence ${cluster} ${kept}; pgswarm restart ${cluster} ${server} restarts ${server} in place now`;
+  return `a switchover is not possible while ${kept} is fenced; run pgswarm unfence ${cluster} ${kept}, or restart ${server} in place with pgswarm restart ${cluster} ${server}`;
 }
 
 /** A server's pending restarts are known only after it has received the current settings. */
@@ -143,7 +143,7 @@ function beginning(view: View): (Need & { readonly because: string }) | null {
   const [first] = need?.servers ?? [];
   if (need === null || first === undefined || driftOfPrimary(view) !== null) return null;
   if (whyNotYet(view, { server: first, primary: need.primary }) !== null) return null;
-  return { ...need, because: `${need.parameters.join(', ')} must take effect` };
+  return { ...need, because: `${need.parameters.join(', ')} changed` };
 }
 
 // ── the primary's container ──────────────────────────────────────────────────────────────────
@@ -175,8 +175,8 @@ function whatPersonsDo(view: View): string {
   const moving =
     successor === undefined
       ? ''
-      : `, pgswarm promote ${cluster} ${successor.name} lets ${successor.name} take over first`;
-  return `${primary ?? ''} is the primary and waits for a person (update.primary: supervised): pgswarm restart ${cluster} ${primary ?? ''} restarts it in place${moving}`;
+      : `, or pgswarm promote ${cluster} ${successor.name} to switch over first`;
+  return `the primary ${primary ?? ''} requires a manual restart (update.primary: supervised): run pgswarm restart ${cluster} ${primary ?? ''} to restart it in place${moving}`;
 }
 
 /** Whether the only remaining restarts need the user's action (`update.primary: supervised`). */
@@ -185,7 +185,7 @@ const isForPersons = (view: View): boolean =>
 
 function pendingWords(view: View, pending: readonly ServerView[]): string {
   const each = pending.map(
-    (server) => `${server.name} needs a restart for ${pendingOf(server).join(', ')}`,
+    (server) => `${server.name} needs a restart to apply ${pendingOf(server).join(', ')}`,
   );
   const need = needOf(view);
   const [server] = need?.servers ?? [];
@@ -196,7 +196,7 @@ function pendingWords(view: View, pending: readonly ServerView[]): string {
   return [
     ...each,
     ...(isForPersons(view) ? [whatPersonsDo(view)] : []),
-    ...(why === null ? [] : [`it waits: ${why}`]),
+    ...(why === null ? [] : [`the restart is postponed: ${why}`]),
   ].join('; ');
 }
 
@@ -210,7 +210,7 @@ export const configurationRules: readonly Rule[] = [
     id: 'restart-rolled-back',
     section: 'configuration',
     about:
-      'A restarted server did not start with its new settings and runs with those from before: nobody else is restarted.',
+      'Aborts a rolling restart when a server fails to start with the new settings and reverts to the previous settings.',
     when: ({ state, servers }) =>
       servers.find(
         ({ report }) =>
@@ -219,14 +219,15 @@ export const configurationRules: readonly Rule[] = [
     because: ({ name, report }) => `${name}: ${report?.settings?.refused?.message ?? ''}`,
     steps: ({ name, report }, view) =>
       recorded(restartEnded(view.state), {
-        summary: 'end the restart',
-        message: `${name} was restarted and runs with its settings from before; nobody else is restarted: ${report?.settings?.refused?.message ?? ''}`,
+        summary: 'abort the rolling restart',
+        message: `rolling restart aborted because ${name} reverted to its previous settings: ${report?.settings?.refused?.message ?? ''}`,
       }),
   }),
   rule<readonly Refusal[]>({
     id: 'settings-refused',
     section: 'configuration',
-    about: 'PostgreSQL refuses the settings of the spec: the servers keep those from before.',
+    about:
+      'PostgreSQL rejected the settings in the spec. The servers keep their previous settings.',
     when: (view) => {
       const refusals = refusalsIn(view);
       return refusals.length === 0 ? null : refusals;
@@ -238,56 +239,57 @@ export const configurationRules: readonly Rule[] = [
   rule<Update>({
     id: 'update-begin',
     section: 'configuration',
-    about: 'Only the service of the primary is not as declared any more: its turn comes.',
+    about:
+      "Starts updating the primary's service once the services of all other servers are up to date.",
     when: (view) => {
       const update = updateOfPrimary(view);
       return update !== null && mayUpdate(view, update) ? update : null;
     },
-    because: ({ name, paths }) => `the service of ${name} is to be updated: ${paths.join(', ')}`,
+    because: ({ name, paths }) => `the service of ${name} needs an update: ${paths.join(', ')}`,
     steps: ({ name, paths }, view) => {
-      const because = `its service must be updated (${paths.join(', ')})`;
+      const because = `a service update is required (${paths.join(', ')})`;
       const rollout = { because, primary: relief(view) };
       return recorded(begun(view, { servers: [name], rollout }), {
-        summary: `the turn of the primary ${name} to be updated`,
-        message: `${name} is the last one: ${because}`,
+        summary: `prepare to update the primary ${name}`,
+        message: `updating the primary ${name} last: ${because}`,
       });
     },
   }),
   rule<Update>({
     id: 'update-pending',
     section: 'configuration',
-    about: 'The service of the primary is not as declared, and its turn has not come.',
+    about: "The primary's service differs from the spec but cannot be updated yet.",
     when: updateOfPrimary,
     because: (update, view) => {
       const isSupervised = view.spec.update.primary === 'supervised';
       const why = isSupervised ? whatPersonsDo(view) : whyNoUpdateYet(view, update);
-      return `the service of ${update.name} is to be updated: ${update.paths.join(', ')}; ${why ?? ''}`;
+      return `the service of ${update.name} needs an update: ${update.paths.join(', ')}; ${why ?? ''}`;
     },
     condition: notApplied('UpdatePending'),
   }),
   rule<Need & { because: string }>({
     id: 'restart-begin',
     section: 'configuration',
-    about: 'Changed settings take a restart: the servers are restarted one after the other.',
+    about: 'Starts a rolling restart when changed settings require a restart.',
     when: beginning,
-    because: ({ because, servers }) => `${because}: ${and(servers)} must be restarted`,
+    because: ({ because, servers }) => `${and(servers)} must be restarted because ${because}`,
     steps: ({ servers, primary, because }, view) =>
       recorded(begun(view, { servers, rollout: { because, primary } }), {
-        summary: `restart PostgreSQL on ${servers.join(', then ')}, since ${because}`,
-        message: `${because}: PostgreSQL is restarted on ${servers.join(', then ')}`,
+        summary: `restart PostgreSQL on ${servers.join(', then ')}, because ${because}`,
+        message: `restarting PostgreSQL on ${servers.join(', then ')}, because ${because}`,
       }),
   }),
   rule<ServerView>({
     id: 'restart-in-place',
     section: 'configuration',
-    about: 'It is the primary’s turn, and no standby is there that could relieve it.',
+    about: 'Restarts the primary in place when no standby is available for a switchover.',
     when: (view) =>
       isToBeRelieved(view.state) && successorsOf(view).length === 0 ? view.primary : null,
-    because: ({ name }) => `nobody can relieve ${name}: PostgreSQL is restarted there in place`,
+    because: ({ name }) => `${name} must be restarted in place because no standby can take over`,
     steps: ({ name }, view) =>
       recorded(restartInPlace(view.state), {
         summary: `restart PostgreSQL on ${name} in place`,
-        message: `nobody can relieve ${name}: PostgreSQL is restarted there in place`,
+        message: `restarting PostgreSQL on ${name} in place because no standby can take over`,
       }),
   }),
   rule<readonly ServerView[]>({

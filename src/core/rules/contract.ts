@@ -19,8 +19,8 @@ import { recorded, rule, type Rule } from './rule';
 function inWords(contract: Contract | null): string {
   if (contract === null) return 'no lease';
   const skipped = skippedBy(contract);
-  const without = skipped === 0 ? '' : ` (${skipped} may be missing)`;
-  return `leases of ${contract.ttlMs / 1000} s and the peers ${contract.peers.join(', ') || '(none)'}${without}`;
+  const without = skipped === 0 ? '' : `, of which ${skipped} may be unreachable`;
+  return `${contract.ttlMs / 1000} s lease; failover candidates: ${contract.peers.join(', ') || 'none'}${without}`;
 }
 
 const isSettled = ({ state }: View): boolean => state.primary !== null && state.change === null;
@@ -50,37 +50,37 @@ export const contractRules: readonly Rule[] = [
     id: 'promotion-terms-over',
     section: 'contract',
     about:
-      'A person has vouched that the primary is dead, or has accepted what is lost with it, and it accepts writes: that does not count any more.',
+      'Clears `--primary-is-dead` and `--accept-data-loss` from a promotion request if the primary is still accepting writes.',
     when: (view) => (isSettled(view) ? outlivedTerms(view) : null),
     because: ({ to }, { state }) =>
-      `${state.primary ?? ''} accepts writes: ${to} takes over from it without a loss, or not at all`,
+      `${state.primary ?? ''} is accepting writes, so ${to} can be promoted only without data loss`,
     steps: ({ by, to }, view) =>
       recorded(termsEnded(view.state), {
-        summary: `let ${to} take over only without a loss`,
-        message: `${view.state.primary ?? ''} accepts writes: what ${by} has answered for when asking for ${to} does not count any more`,
+        summary: `require a lossless switchover to promote ${to}`,
+        message: `${view.state.primary ?? ''} is accepting writes, so --primary-is-dead and --accept-data-loss no longer apply to the request by ${by} to promote ${to}`,
       }),
   }),
   rule<{ next: Contract | null }>({
     id: 'contract-narrow',
     section: 'contract',
     about:
-      'A server is no candidate any more, leases become longer or are given up, or the primary may go on without the promise of one peer: the record says so before the primary is told.',
+      'Records failover settings that must be stored before the primary applies them: fewer failover candidates, a longer or disabled lease, or tolerance of one unreachable standby.',
     when: (view) => {
       const next = narrowedContract(view);
       return isSettled(view) && !isSameContract(next, view.state.contract) ? { next } : null;
     },
-    because: ({ next }) => `the record is to rely on no more than ${inWords(next)}`,
+    because: ({ next }) => `the failover settings have changed (${inWords(next)})`,
     steps: ({ next }, view) =>
       recorded(contractRecorded(view.state, next), {
-        summary: `rely on ${inWords(next)}`,
-        message: `the primary is relied on to have ${inWords(next)}`,
+        summary: `update the failover settings (${inWords(next)})`,
+        message: `failover settings updated (${inWords(next)})`,
       }),
   }),
   rule<{ next: Contract }>({
     id: 'contract-widen',
     section: 'contract',
     about:
-      'The primary has confirmed its lease and its peers: from now on the record relies on them.',
+      'Records the lease duration and the failover candidates after the primary has confirmed them.',
     when: (view) => {
       const next = wantedContract(view);
       const assigned = assignedContract(view);
@@ -89,11 +89,12 @@ export const contractRules: readonly Rule[] = [
       }
       return isContractUnderstood(view, assigned) ? { next } : null;
     },
-    because: ({ next }, { state }) => `${state.primary ?? ''} has confirmed ${inWords(next)}`,
+    because: ({ next }, { state }) =>
+      `${state.primary ?? ''} has confirmed the failover settings (${inWords(next)})`,
     steps: ({ next }, view) =>
       recorded(contractRecorded(view.state, next), {
-        summary: `rely on ${inWords(next)}`,
-        message: `${view.state.primary ?? ''} has confirmed ${inWords(next)}`,
+        summary: `enable automatic failover (${inWords(next)})`,
+        message: `${view.state.primary ?? ''} confirmed the failover settings (${inWords(next)})`,
       }),
   }),
 ];

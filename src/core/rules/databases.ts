@@ -19,14 +19,15 @@ function differenceIn({ spec, primary }: View): Difference | null {
   if (spec.roles === undefined && spec.databases === undefined) return null;
   const name = primary?.name ?? '';
   if ((report.protocol ?? 1) < PROTOCOL_OF_DATABASES) {
-    const sentence = `${name} has the image of an earlier version, which does not know \`spec.roles\` and \`spec.databases\`: pgswarm upgrade ${spec.cluster}`;
+    const sentence = `${name} runs an earlier version that does not support \`spec.roles\` and \`spec.databases\`; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
   const { isDone = false, problem = null } = report.declared ?? {};
-  if (!isDone) return { reason: 'BeingMade', sentence: `${name} looks at the roles and databases` };
+  if (!isDone)
+    return { reason: 'BeingMade', sentence: `${name} is reconciling roles and databases` };
   return problem === null
     ? null
-    : { reason: 'StatementRefused', sentence: `${name} refuses ${problem}` };
+    : { reason: 'StatementRefused', sentence: `reconciliation failed on ${name}: ${problem}` };
 }
 
 interface LogicalDifference {
@@ -48,11 +49,11 @@ function logicalDifferenceIn({ spec, state, primary }: View): LogicalDifference 
   const isKnown = (report.protocol ?? 1) >= PROTOCOL_OF_LOGICAL;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
-    const sentence = `${name} has the image of an earlier version, which does not know \`spec.publications\` and \`spec.subscriptions\`: pgswarm upgrade ${spec.cluster}`;
+    const sentence = `${name} runs an earlier version that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
   if (isWanted && report.logical?.isDone !== true) {
-    const sentence = `${name} looks at the publications and subscriptions`;
+    const sentence = `${name} is reconciling publications and subscriptions`;
     return { reason: 'BeingMade', sentence };
   }
   return report.logical === undefined ? null : troubleIn(name, report.logical, state);
@@ -64,7 +65,7 @@ function troubleIn(
   { losses }: ClusterState,
 ): LogicalDifference | null {
   const standing = subscriptions.flatMap((each) =>
-    each.problem === null ? [] : [`the subscription ${each.name} stands still: ${each.problem}`],
+    each.problem === null ? [] : [`subscription ${each.name} is stalled: ${each.problem}`],
   );
   if (standing.length > 0) {
     return { reason: 'SubscriptionStandsStill', sentence: standing.join('; ') };
@@ -82,7 +83,7 @@ function troubleIn(
   }
   return problem === null
     ? null
-    : { reason: 'StatementRefused', sentence: `${server} refuses ${problem}` };
+    : { reason: 'StatementRefused', sentence: `reconciliation failed on ${server}: ${problem}` };
 }
 
 function lackingText({ name, database }: Subscription, { at, server, measured }: Loss): string {
@@ -90,16 +91,16 @@ function lackingText({ name, database }: Subscription, { at, server, measured }:
   const way = emptiedFirst(`DROP ${subscription}`);
   const cause =
     measured === null
-      ? `${server} may have confirmed changes to the publisher that were lost on ${at}; the loss is unknown until ${server} rejoins`
-      : `${server} had confirmed them to the publisher, and they were lost on ${at}`;
-  return `the subscription ${name} may lack changes: ${cause}. To copy its tables again, run in the database ${database}: ALTER ${subscription} DISABLE; ${way}`;
+      ? `${server} may have confirmed changes to the publisher that were lost at ${at}; the loss is unknown until ${server} rejoins`
+      : `${server} confirmed changes to the publisher that were lost at ${at}`;
+  return `subscription ${name} may be missing changes: ${cause}. To copy its tables again, run in database ${database}: ALTER ${subscription} DISABLE; ${way}`;
 }
 
 export const databaseRules: readonly Rule[] = [
   rule<Difference>({
     id: 'databases-differ',
     section: 'servers',
-    about: 'A role, a database or an extension of the spec is not as declared.',
+    about: 'A role, database or extension does not match the spec.',
     when: differenceIn,
     because: ({ sentence }) => sentence,
     condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),
@@ -108,7 +109,7 @@ export const databaseRules: readonly Rule[] = [
     id: 'replication-of-tables',
     section: 'servers',
     about:
-      'A publication or a subscription of the spec is not as declared, or changes do not arrive.',
+      'A publication or subscription does not match the spec, or changes are not being replicated.',
     when: logicalDifferenceIn,
     because: ({ sentence }) => sentence,
     condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),

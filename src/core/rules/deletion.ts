@@ -27,14 +27,14 @@ const isRunning = (view: View): boolean => view.swarm?.tasks.some(isUp) ?? true;
  * Swarm lists a container as running until its node reports otherwise or is removed from the Swarm.
  */
 function whatIsLeft({ swarm }: View): string {
-  if (swarm === null) return 'Swarm has not been seen yet';
+  if (swarm === null) return 'the state of the Swarm is not yet known';
   const left = swarm.tasks.filter(isUp).map(({ service, nodeId }) => {
     const node = swarm.nodes.find(({ id }) => id === nodeId);
     if (node === undefined) return `${service} is stopping`;
     const { hostname, state } = node;
     return state === 'ready'
       ? `${service} is stopping on ${hostname}`
-      : `${service} cannot be stopped, since ${hostname} is ${state}: bring the node back, or, if it is gone for good, docker node rm --force ${hostname}`;
+      : `could not stop ${service} because ${hostname} is ${state}; recover the node or, if it is permanently lost, run: docker node rm --force ${hostname}`;
   });
   return left.join('; ');
 }
@@ -59,16 +59,16 @@ export const deletionRules: readonly Rule[] = [
   rule<ServiceSeen>({
     id: 'delete-service',
     section: 'deletion',
-    about: 'The cluster is being deleted: its services go, the primary’s first.',
+    about: 'Removes the services of a deleted cluster, starting with the primary.',
     when: nextService,
-    because: ({ name }) => `the cluster is being deleted, ${name} is still there`,
+    because: ({ name }) => `the cluster is being deleted and service ${name} still exists`,
     steps: ({ id, name }) => [{ kind: 'remove-service', id, name }],
     condition: deleting,
   }),
   rule<true>({
     id: 'delete-await-stop',
     section: 'deletion',
-    about: 'PostgreSQL is stopping in order before anything else is removed.',
+    about: 'Waits for PostgreSQL to shut down cleanly before removing the remaining objects.',
     when: (view) => (isDeleted(view) && isRunning(view) ? true : null),
     because: (_, view) => whatIsLeft(view),
     condition: deleting,
@@ -76,9 +76,9 @@ export const deletionRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'delete-volumes',
     section: 'deletion',
-    about: 'The user asked for the volumes to be removed with the cluster.',
+    about: 'Removes the volumes if the user requested their deletion.',
     when: (view) => (isDeleted(view) && !isRunning(view) ? volumesLeft(view) : null),
-    because: ({ name }) => `the volumes of ${name} are to be removed`,
+    because: ({ name }) => `the deletion request includes the volumes of ${name}`,
     steps: ({ name, nodeId }, view) => [
       {
         kind: 'remove-volumes',
@@ -93,13 +93,13 @@ export const deletionRules: readonly Rule[] = [
   rule<NetworkSeen>({
     id: 'delete-network',
     section: 'deletion',
-    about: 'Nothing uses the cluster’s network any more.',
+    about: "Removes the cluster's network once it is no longer in use.",
     when: (view) => {
       if (!isDeleted(view) || isRunning(view)) return null;
       const name = networkName(view.spec.cluster);
       return view.swarm?.networks.find((network) => network.name === name) ?? null;
     },
-    because: ({ name }) => `nothing uses ${name} any more`,
+    because: ({ name }) => `network ${name} is no longer in use`,
     steps: ({ id, name }, { swarm, spec }) => [
       ...(swarm?.networks ?? [])
         .filter((network) => network.name === applicationNetworkName(spec.cluster))
@@ -117,21 +117,21 @@ export const deletionRules: readonly Rule[] = [
   rule<readonly SecretSeen[]>({
     id: 'delete-secrets',
     section: 'deletion',
-    about: 'Nothing uses the cluster’s secrets any more.',
+    about: "Removes the cluster's secrets once they are no longer in use.",
     when: (view) => {
       const secrets = view.swarm?.secrets ?? [];
       return isDeleted(view) && !isRunning(view) && secrets.length > 0 ? secrets : null;
     },
-    because: () => 'nothing uses the secrets any more',
+    because: () => 'the secrets are no longer in use',
     steps: (secrets) => secrets.map(({ id, name }) => ({ kind: 'remove-secret', id, name })),
     condition: deleting,
   }),
   rule<true>({
     id: 'delete-records',
     section: 'deletion',
-    about: 'All of the cluster’s objects are gone: its records go last.',
+    about: "Removes the cluster's records after all of its Swarm objects have been removed.",
     when: (view) => (isDeleted(view) && view.swarm !== null && !isRunning(view) ? true : null),
-    because: () => 'all objects of the cluster are gone',
+    because: () => "all of the cluster's Swarm objects have been removed",
     steps: (_, view) => [{ kind: 'forget', cluster: view.spec.cluster }],
     condition: deleting,
   }),

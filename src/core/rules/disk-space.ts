@@ -19,7 +19,7 @@ export const diskSpaceRules: readonly Rule[] = [
   filling({
     id: 'data-volume-filling',
     about:
-      'A data volume gets full: slots of servers that are away go first, then writes are refused.',
+      'A data volume is filling up. The replication slots of unreachable servers are dropped first, and writes are rejected when the volume is full.',
     type: 'DataVolume',
     // All servers see the same shared storage, so report it only for the primary.
     roomOf: ({ name, report }, view) =>
@@ -27,13 +27,15 @@ export const diskSpaceRules: readonly Rule[] = [
     words: ({ server, room }, view) =>
       [
         `data volume ${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
-        ...slotsGivenUp(view, server).map((away) => `no WAL is kept for ${away}, which is away`),
+        ...slotsGivenUp(view, server).map(
+          (away) => `WAL is no longer retained for the unreachable server ${away}`,
+        ),
         ...(room.stage === 'full' ? ['new transactions are read-only'] : []),
       ].join(', '),
   }),
   filling({
     id: 'archive-volume-filling',
-    about: 'An archive volume gets full: then WAL stays in the data volume.',
+    about: 'An archive volume is filling up. Once it is full, WAL accumulates on the data volume.',
     type: 'ArchiveVolume',
     roomOf: ({ report }) => report?.archive?.room ?? null,
     words: ({ server, room }, { spec }) =>
@@ -43,7 +45,7 @@ export const diskSpaceRules: readonly Rule[] = [
     id: 'slot-left',
     section: 'servers',
     about:
-      'A standby keeps much WAL for a logical replication slot from which nobody reads, or has one in the place of a copy: as a rule one that was made when it was primary.',
+      'An inactive logical replication slot on a standby retains a large amount of WAL or blocks slot synchronization. Such a slot usually dates from when the server was the primary.',
     when: (view) => {
       const found = slotsLeft(view);
       return found.length === 0 ? null : found;
@@ -52,7 +54,7 @@ export const diskSpaceRules: readonly Rule[] = [
       found
         .map(
           ({ server, slot, isInTheWay }) =>
-            `${server} keeps ${formatSize(slot.keptBytes)} of WAL for the logical replication slot ${slot.name}, from which nobody reads${isInTheWay ? '; as long as it is there, PostgreSQL copies no slots to this server' : ''}. If nobody needs it, run there: select pg_drop_replication_slot('${slot.name}');`,
+            `${server} retains ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${isInTheWay ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, run on ${server}: select pg_drop_replication_slot('${slot.name}');`,
         )
         .join(' '),
     condition: { type: 'DataVolume', reason: 'SlotKeepsWal' },

@@ -119,7 +119,7 @@ export const endpointRules: readonly Rule[] = [
   rule<string>({
     id: 'endpoint-node-unresolved',
     section: 'endpoints',
-    about: 'A node that the endpoint is to run on does not exist, or there are several.',
+    about: "An endpoint's node selector matches no node, or more than one.",
     when: lostNode,
     because: (problem) => problem,
     condition: notReady('NodeUnresolved'),
@@ -127,16 +127,16 @@ export const endpointRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'endpoint-too-old',
     section: 'endpoints',
-    about: 'A server runs an image from before there were endpoints, which cannot use it.',
+    about: 'A server runs an earlier version of pgswarm that does not support endpoints.',
     when: tooOld,
     because: ({ name }, { spec }) =>
-      `${name} has the image of an earlier version, which endpoints cannot use: pgswarm upgrade ${spec.cluster}`,
+      `${name} runs an earlier version that does not support endpoints; run: pgswarm upgrade ${spec.cluster}`,
     condition: notReady('ServersTooOld'),
   }),
   rule<true>({
     id: 'endpoint-network-create',
     section: 'endpoints',
-    about: 'The network for applications does not exist.',
+    about: 'Creates the application network if it does not exist.',
     when: missingNetwork,
     because: (_, view) => `the network ${endpointsOf(view)?.network.name ?? ''} does not exist`,
     steps: (_, view) => {
@@ -147,9 +147,9 @@ export const endpointRules: readonly Rule[] = [
   rule<true>({
     id: 'endpoint-secret-create',
     section: 'endpoints',
-    about: 'The secret of the endpoints does not exist.',
+    about: 'Creates the endpoint secret if it does not exist.',
     when: missingSecret,
-    because: () => 'the secret of the endpoints does not exist',
+    because: () => 'the endpoint secret does not exist',
     steps: (_, view) => {
       const secret = endpointsOf(view)?.secret;
       return secret === undefined ? [] : [{ kind: 'create-secret', secret }];
@@ -158,17 +158,19 @@ export const endpointRules: readonly Rule[] = [
   rule<readonly ServiceDesired[]>({
     id: 'endpoint-create',
     section: 'endpoints',
-    about: 'An endpoint has no service: new, or removed by hand.',
+    about:
+      'Creates the service for a new endpoint, or recreates a service that was removed manually.',
     when: missingServices,
-    because: (missing) => `${missing.map(({ name }) => name).join(' and ')} does not exist`,
+    because: (missing) =>
+      `missing endpoint services: ${missing.map(({ name }) => name).join(', ')}`,
     steps: (missing) => missing.map((service) => ({ kind: 'create-service', service })),
   }),
   rule<Drift>({
     id: 'endpoint-update',
     section: 'endpoints',
-    about: 'An endpoint is not as the spec wants it. One is updated at a time.',
+    about: 'Updates endpoint services that differ from the spec, one at a time.',
     when: nextUpdate,
-    because: ({ desired, paths }) => `${desired.name} differs: ${paths.join(', ')}`,
+    because: ({ desired, paths }) => `${desired.name} differs from the spec: ${paths.join(', ')}`,
     steps: ({ desired, seen, paths }) => [
       {
         kind: 'update-service',
@@ -182,13 +184,13 @@ export const endpointRules: readonly Rule[] = [
   rule<readonly Absent[]>({
     id: 'endpoint-waits',
     section: 'endpoints',
-    about: 'An endpoint does not run; clients can use the others.',
+    about: 'An endpoint is not running. Clients can use the other endpoints.',
     when: absent,
     because: (found) =>
       found
         .map(
           ({ service, task }) =>
-            `${service.name} does not run: ${task?.error ?? 'it is being started'}`,
+            `${service.name} is not running: ${task?.error ?? 'the container is starting'}`,
         )
         .join('; '),
     condition: notReady('EndpointDown'),

@@ -33,9 +33,9 @@ function whyHarmless(view: View, found: InFlight | null): string | null {
   const { request, contract, primary } = view.state;
   const old = primary ?? '';
   if (found !== null && stopAnswer(found.from, found.change) !== null) return `${old} has stopped`;
-  if (isExited(view)) return `the container of ${old} has ended`;
-  if (contract !== null && isLeaseOver(view)) return `every lease of ${old} is over`;
-  return request?.primaryIsDead === true ? `${request.by} vouches that ${old} is dead` : null;
+  if (isExited(view)) return `the container of ${old} has exited`;
+  if (contract !== null && isLeaseOver(view)) return `the lease of ${old} has expired`;
+  return request?.primaryIsDead === true ? `${request.by} confirmed that ${old} is dead` : null;
 }
 
 interface Election extends InFlight {
@@ -111,7 +111,7 @@ export const failoverRules: readonly Rule[] = [
     id: 'failover-begin',
     section: 'failover',
     about:
-      'The primary is lost: it gets no lease any more, and every server is asked how far it is.',
+      'Starts a failover when the primary has failed. The operator stops renewing the lease and asks every server for its WAL position.',
     when: (view) => {
       const loss = whyLost(view);
       if (loss === null) return null;
@@ -121,7 +121,8 @@ export const failoverRules: readonly Rule[] = [
         ? { ...loss, judgement }
         : null;
     },
-    because: ({ reason }, { state }) => `the primary ${state.primary ?? ''} is lost: ${reason}`,
+    because: ({ reason }, { state }) =>
+      `the primary ${state.primary ?? ''} is unavailable: ${reason}`,
     steps: ({ judgement, ...loss }, view) => {
       const request = {
         ...loss,
@@ -133,8 +134,8 @@ export const failoverRules: readonly Rule[] = [
       // This may interrupt a promotion that an earlier version began without assessing the loss.
       const state = lossAssessed(view.state, { proof: null, at: request.at, subscriptions: [] });
       return recorded(beginFailover(state, request), {
-        summary: 'ask every server how far it is',
-        message: `the primary ${view.state.primary ?? ''} is lost: ${loss.reason}; asking who can take over`,
+        summary: 'start a failover and collect the WAL position of every server',
+        message: `the primary ${view.state.primary ?? ''} is unavailable: ${loss.reason}; starting a failover`,
       });
     },
   }),
@@ -142,32 +143,32 @@ export const failoverRules: readonly Rule[] = [
     id: 'failover-count-again',
     section: 'failover',
     about:
-      'The old primary could still write when the servers were asked how far they are, and cannot now: they are asked again.',
+      'Collects the WAL positions again once the old primary can no longer write, because the earlier positions were not final.',
     when: (view) => {
       const found = election(view);
       if (found === null || found.change.harmless !== null || shouldGoOn(found, view)) return null;
       const harmless = whyHarmless(view, found);
       return harmless === null ? null : { ...found, harmless };
     },
-    because: ({ harmless }) => `${harmless}: what the servers have by now is final`,
+    because: ({ harmless }) => `${harmless}, so the standbys' WAL positions are now final`,
     steps: ({ change, harmless }, view) =>
       recorded(countAgain(view.state, change, harmless), {
-        summary: 'ask every server again how far it is',
-        message: `${harmless}; asking every server again how far it is`,
+        summary: 'collect the final WAL position of every server',
+        message: `${harmless}; collecting the final WAL position of every server`,
       }),
   }),
   rule<Election & { candidate: Candidate }>({
     id: 'failover-promote',
     section: 'failover',
     about:
-      'The old primary cannot write any more, and a server is fit to take over: a new term begins.',
+      'Promotes the best eligible standby and starts a new term once the old primary can no longer write.',
     when: (view) => {
       const found = election(view);
       const candidate = found === null || shouldGoOn(found, view) ? null : elected(found, view);
       return found === null || candidate === null ? null : { ...found, candidate };
     },
     because: ({ candidate, change }) =>
-      `${change.harmless ?? ''}, and ${candidate.server.name} has received up to ${candidate.receivedLsn}`,
+      `${change.harmless ?? ''}, and ${candidate.server.name} has received WAL up to ${candidate.receivedLsn}`,
     steps: ({ change, candidate, judgement }, view) => {
       const { name } = candidate.server;
       const proof = proofAtPromotion(view, candidate.receivedLsn);
@@ -178,14 +179,15 @@ export const failoverRules: readonly Rule[] = [
       const next = lossAssessed(named, { proof, subscriptions, at: view.situation.now });
       return recorded(next, {
         summary: `promote ${name}`,
-        message: `${change.harmless ?? ''}; ${name} has received up to ${candidate.receivedLsn} and is promoted${withoutSlots(view, name)}`,
+        message: `${change.harmless ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${withoutSlots(view, name)}`,
       });
     },
   }),
   rule<Election>({
     id: 'failover-undo',
     section: 'failover',
-    about: 'The old primary is back, and nobody has as much data: it goes on.',
+    about:
+      'Aborts the failover if the old primary returns and no eligible standby has all of its WAL.',
     when: (view) => {
       const found = election(view);
       return found !== null && shouldGoOn(found, view) ? found : null;
@@ -196,7 +198,7 @@ export const failoverRules: readonly Rule[] = [
       const because = `${change.from} ${outcomeOf(found, view)} (${listed(judgement) || 'it has the latest data'})`;
       const why = { because, at: view.situation.now };
       return recorded(giveUpFailover(view.state, change, why), {
-        summary: `leave ${change.from} the primary`,
+        summary: `abort the failover and keep ${change.from} as primary`,
         message: because,
       });
     },
@@ -204,7 +206,8 @@ export const failoverRules: readonly Rule[] = [
   rule<Election>({
     id: 'failover-await',
     section: 'failover',
-    about: 'The old primary may still write, or the servers have not all answered yet.',
+    about:
+      'Waits until the old primary can no longer write and the standbys have reported their WAL positions.',
     when: (view) => {
       const found = election(view);
       if (found === null) return null;
@@ -215,11 +218,11 @@ export const failoverRules: readonly Rule[] = [
     because: (found, view) => {
       const { change, judgement } = found;
       if (change.harmless === null) {
-        return `${change.from} may still accept writes: its lease is not over, and nothing proves that it has ended`;
+        return `${change.from} may still accept writes: its lease has not expired, and its shutdown has not been confirmed`;
       }
       const missing = judgement.fit.length === 0 ? '' : whoMustAnswer(found, view);
       return missing === ''
-        ? `the servers are answering the roll call: ${listed(judgement)}`
+        ? `waiting for the standbys to report their WAL positions: ${listed(judgement)}`
         : `${inDoubt(view, missing)} (${listed(judgement)})`;
     },
     condition: { type: 'Ready', reason: 'Electing' },
@@ -229,29 +232,30 @@ export const failoverRules: readonly Rule[] = [
     id: 'failover-no-candidate',
     section: 'failover',
     about:
-      'The primary is gone and no server may take over without a loss: the cluster waits for one that may, or for a person.',
+      'The primary has failed and no standby can be promoted without data loss. The failover waits for an eligible server or for manual intervention.',
     when: election,
     because: ({ change, judgement }, { spec }) =>
-      `${change.from} is gone (${change.reason}, ${change.startedAt}) and nobody may take over: ${listed(judgement)}; it goes on when ${change.from} or such a server is back; to accept the loss: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
+      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${listed(judgement)}; waiting for ${change.from} or an eligible standby to return; to accept data loss, run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<WhyLost & { judgement: Judgement }>({
     id: 'failover-impossible',
     section: 'failover',
-    about: 'The primary is lost and no other server could take over now: it is waited for.',
+    about:
+      'The primary has failed and no standby is eligible for promotion. The operator waits for the primary to return.',
     when: (view) => {
       const loss = whyLost(view);
       return loss === null ? null : { ...loss, judgement: judgeCandidates(view) };
     },
     because: ({ reason, judgement }, { state }) =>
-      `${state.primary ?? ''} is lost (${reason}) and nobody can take over: ${listed(judgement) || 'there is no other server'}`,
+      `${state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${listed(judgement) || 'there is no other server'}`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<string>({
     id: 'failover-in-doubt',
     section: 'failover',
     about:
-      'The primary is silent and its lease is over, but it may go on by promises of its peers: too few of them are there, and have promised nothing.',
+      'The primary is unreachable and its lease has expired, but standbys may have extended the lease. Failover waits until enough standbys confirm that they have not.',
     when: doubtedBy,
     because: (missing, view) => inDoubt(view, missing),
     condition: { type: 'Ready', reason: 'PrimaryUnknown' },
@@ -260,8 +264,8 @@ export const failoverRules: readonly Rule[] = [
 
 const outcomeOf = (found: Election, view: View): string =>
   isKept(found, view)
-    ? 'is kept stopped, and stays the primary'
-    : 'is back, and goes on as primary';
+    ? 'is fenced and remains the primary'
+    : 'has recovered and remains the primary';
 
 /**
  * Records the LSNs from which the loss is estimated. With a proof, no acknowledged commit lies

@@ -27,25 +27,25 @@ export const imageRules: readonly Rule[] = [
   rule<string>({
     id: 'record-image',
     section: 'objects',
-    about: 'The servers keep the image that they have, whichever the operator runs.',
+    about: "Records the servers' current image, so that upgrading the operator does not change it.",
     when: unrecordedImage,
-    because: (image) => `the servers run ${image}, and the record does not say it yet`,
+    because: (image) => `the servers run ${image}, which is not in the state record yet`,
     steps: (image, view) =>
       recorded(withImage(view.state, image), {
-        summary: `the servers run ${image}`,
-        message: `the servers run ${image}, and keep it until pgswarm upgrade ${view.spec.cluster}`,
+        summary: `pin the servers to their current image ${image}`,
+        message: `the servers are pinned to ${image}; to upgrade them, run: pgswarm upgrade ${view.spec.cluster}`,
       }),
   }),
   rule<string>({
     id: 'upgrade-window',
     section: 'objects',
-    about: 'The operator runs another image, and the spec’s window for it is open.',
+    about: "Upgrades the servers to the operator's image during the update window.",
     when: dueImage,
-    because: (image) => `${image} is given to the servers in the window of spec.update`,
+    because: (image) => `the update window is open and image ${image} is available`,
     steps: (image, view) =>
       recorded(withImage(view.state, image), {
-        summary: `the servers are to run ${image}`,
-        message: `the servers get ${image} instead of ${view.state.image ?? ''}, one after the other`,
+        summary: `upgrade the servers to ${image}`,
+        message: `upgrading the servers from ${view.state.image ?? ''} to ${image}, one at a time`,
       }),
   }),
 ];

@@ -57,56 +57,59 @@ export const keyRules: readonly Rule[] = [
   rule<true>({
     id: 'keys-unknown',
     section: 'keys',
-    about: 'The servers use keys of another root key than this operator has: nothing is changed.',
+    about:
+      'The servers use a root key that this operator does not have, so the operator leaves their services and secrets unchanged.',
     when: (view) => (knowsKey(view) ? null : true),
     because: (_, { spec }) =>
-      `the servers of ${spec.cluster} use another root key than this operator: one that has it takes over as soon as all operators are updated`,
+      `the servers of ${spec.cluster} use a different root key than this operator; an operator with that key will take over once all operators are updated`,
     condition: { type: 'ObjectsReady', reason: 'KeysUnknown' },
   }),
   rule<string>({
     id: 'keys-wait',
     section: 'keys',
-    about: 'The root key is being changed, and something is in the way of using the next one.',
+    about: 'A root key rotation is in progress, but the cluster cannot switch to the new key yet.',
     when: keyObstacle,
-    because: (obstacle) => `the next root key is not used yet: ${obstacle}`,
+    because: (obstacle) => `the new root key is not in use yet: ${obstacle}`,
     condition: { type: 'UpToDate', reason: 'KeysWait' },
   }),
   rule<string>({
     id: 'keys-use',
     section: 'keys',
     about:
-      'Every server has the next keys, too: from now on they are used, and clients get new passwords.',
+      'Switches to the new keys and rotates the generated passwords once every server has received the keys.',
     when: (view) =>
       isToBeUsed(view) && keyObstacle(view) === null
         ? (view.situation.fingerprints?.next ?? null)
         : null,
-    because: () => 'every server has the keys of the next root key',
+    because: () => 'every server has the keys derived from the new root key',
     steps: (key, view) =>
       recorded(keyRotated(view.state, key, rolesToRotate(view)), {
-        summary: 'use the next keys',
+        summary: 'switch to the new root key',
         message:
-          'the keys of the next root key are used, and every login has a new password; the one from before still works',
+          'switched to the new root key and rotated the generated passwords; the previous passwords remain valid',
       }),
   }),
   rule<true>({
     id: 'keys-over',
     section: 'keys',
-    about: 'No server has the keys from before any more.',
+    about:
+      'Completes a root key rotation once the previous keys have been removed from all servers.',
     when: (view) =>
       isOver(view) && missingAnywhere(view) === null && !isEndpointDrifted(view) ? true : null,
-    because: () => 'no server has the keys from before any more',
+    because: () => 'the previous keys have been removed from all servers',
     steps: (_, { state }) =>
       recorded(keyRotationFinished(state), {
-        summary: 'end the change of keys',
-        message: 'the root key was changed: no server has the keys from before any more',
+        summary: 'complete the root key rotation',
+        message: 'root key rotation completed: the previous keys were removed from all servers',
       }),
   }),
   rule<readonly SecretSeen[]>({
     id: 'secrets-remove',
     section: 'keys',
-    about: 'Secrets with keys from before are left, and nobody has them any more.',
+    about: 'Removes the secrets of previous keys once no service uses them.',
     when: leftSecrets,
-    because: (left) => `nobody has ${left.map(({ name }) => name).join(', ')} any more`,
+    because: (left) =>
+      `these secrets are no longer in use: ${left.map(({ name }) => name).join(', ')}`,
     steps: (left) => left.map(({ id, name }) => ({ kind: 'remove-secret', id, name })),
   }),
 ];

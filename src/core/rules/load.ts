@@ -14,19 +14,19 @@ export const loadRules: readonly Rule[] = [
   rule<LoadResult>({
     id: 'load-end',
     section: 'backup',
-    about: 'A dump has been loaded, or could not be; or nobody is left who knows.',
+    about: 'Records the result when loading a dump succeeds, fails or is interrupted.',
     when: endOf,
     because: wordsOf,
     steps: (result, view) =>
       recorded(loadEnded(view.state, result), {
-        summary: 'note how the load ended',
+        summary: 'record the result of loading the dump',
         message: wordsOf(result, view),
       }),
   }),
   rule<{ readonly server: string; readonly bootId: string; readonly task: LoadTask }>({
     id: 'load-begin',
     section: 'backup',
-    about: 'A dump is to be loaded: the primary begins.',
+    about: 'Starts loading a requested dump on the primary.',
     when: ({ state: { load: task, change, restore }, primary }) => {
       if (task === null || task.begun !== null) return null;
       if (change !== null || restore !== null) return null;
@@ -38,19 +38,19 @@ export const loadRules: readonly Rule[] = [
     steps: ({ server, bootId, task }, view) =>
       recorded(loadBegun(view.state, { server, bootId }), {
         summary: `load ${describeLoad(task.request)} on ${server}`,
-        message: `${server} loads ${describeLoad(task.request)}, as ${task.request.by} has asked`,
+        message: `${server} started loading ${describeLoad(task.request)}, requested by ${task.request.by}`,
       }),
   }),
   rule<LoadTask>({
     id: 'load-waits',
     section: 'backup',
-    about: 'A dump is being loaded, or waits for a primary.',
+    about: 'A dump is being loaded, or the load is waiting for a primary.',
     when: ({ state }) => state.load,
     because: ({ request, begun }, { primary }) => {
-      if (begun === null) return `${describeLoad(request)} waits for a primary`;
+      if (begun === null) return `waiting for a primary to load ${describeLoad(request)}`;
       const work = primary?.report?.load ?? null;
-      const words = work?.id === request.at ? work.words : 'it has not begun yet';
-      return `${begun.server} loads ${describeLoad(request)}: ${words}`;
+      const words = work?.id === request.at ? work.words : 'not started yet';
+      return `${begun.server} is loading ${describeLoad(request)}: ${words}`;
     },
   }),
 ];
@@ -72,18 +72,18 @@ function whyLost(
   { server, bootId }: NonNullable<LoadTask['begun']>,
   { primary }: View,
 ): string | null {
-  if (primary?.name !== server) return `${server} is not the primary any more`;
+  if (primary?.name !== server) return `${server} is no longer the primary`;
   const isSameBoot = primary.report === null || primary.report.bootId === bootId;
-  return isSameBoot ? null : 'its instance manager was started anew';
+  return isSameBoot ? null : 'the instance manager restarted';
 }
 
 const lookAt = ({ database, replace, at }: LoadRequest): string =>
-  `how far it got is not known: look at database ${database}, and load it again` +
-  (replace ? `; if there is a database ${keptName(at)}, that is what it was before` : '');
+  `the load may be incomplete, so check database ${database} and load the dump again` +
+  (replace ? `; if database ${keptName(at)} exists, it contains the original data` : '');
 
 function wordsOf({ server, problem }: LoadResult, { state: { load } }: View): string {
   const what = load === null ? 'a dump' : describeLoad(load.request);
   return problem === null
-    ? `${what} has been loaded on ${server}`
-    : `loading ${what} on ${server} has failed: ${problem}`;
+    ? `loaded ${what} on ${server}`
+    : `could not load ${what} on ${server}: ${problem}`;
 }

@@ -45,7 +45,8 @@ export const lossRules: readonly Rule[] = [
   rule<number>({
     id: 'record-timeline',
     section: 'contract',
-    about: 'The primary’s timeline is recorded: a standby on an earlier one is not promoted.',
+    about:
+      "Records the primary's timeline, so that a standby on an earlier timeline is never promoted.",
     when: ({ primary, state }) => {
       const timeline = primary?.asPrimary?.timeline;
       const isOfTerm = primary?.report?.obeys?.term === state.term && state.change === null;
@@ -62,13 +63,14 @@ export const lossRules: readonly Rule[] = [
     id: 'record-loss',
     section: 'contract',
     about:
-      'A server has counted what a failover lost, or what a restore has left behind, and kept it aside.',
+      'Records the data lost in a failover or discarded by a restore, after a server has measured and saved the diverged WAL.',
     when: uncounted,
-    because: ({ server, divergence }) => `${server.name} has counted: ${inWords(divergence)}`,
+    because: ({ server, divergence }) =>
+      `${server.name} has measured its diverged WAL: ${inWords(divergence)}`,
     steps: ({ server, divergence }, view) =>
       recorded(measured(view, server, divergence), {
-        summary: `enter what only ${server.name} had into the ledger`,
-        message: `${verbOf(view.state, divergence)} with term ${divergence.term}: ${inWords(divergence)}; kept on ${server.name} in ${divergence.keptIn}`,
+        summary: `record the transactions that existed only on ${server.name}`,
+        message: `${verbOf(view.state, divergence)} in term ${divergence.term}: ${inWords(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
       }),
   }),
   rule<Loss>({
@@ -76,17 +78,17 @@ export const lossRules: readonly Rule[] = [
     section: 'contract',
     about: 'The old primary has rejoined and verified that the failover lost none of its commits.',
     when: disprovenLoss,
-    because: ({ server }) => `${server} has no commit that the primary lacks`,
+    because: ({ server }) => `the primary has every commit from ${server}`,
     steps: (loss, { state }) =>
       recorded(lossDisproven(state, loss), {
-        summary: `record that no commit of ${loss.server} was lost`,
-        message: `nothing lost in term ${loss.term}: ${loss.server} has no commit that the primary lacks`,
+        summary: `record that no commits from ${loss.server} were lost`,
+        message: `no data lost in term ${loss.term}: the primary has every commit from ${loss.server}`,
       }),
   }),
   rule<Interrupted>({
     id: 'note-interruption',
     section: 'contract',
-    about: 'What ended PostgreSQL or its sessions, and nobody had asked for, is noted once.',
+    about: 'Records an event when PostgreSQL stops or terminates its sessions unexpectedly.',
     when: ({ servers, state }) => {
       for (const { name, report } of servers) {
         const found = newInterruptions(state, name, report?.interruptions ?? []);
@@ -104,7 +106,13 @@ export const lossRules: readonly Rule[] = [
         appliedBy: sourceText(record.source),
       };
       const next = interruptionsNoted(state, server, found, base);
-      return [{ kind: 'record', summary: `note what became of ${server}`, next }];
+      return [
+        {
+          kind: 'record',
+          summary: `record the unexpected interruption of PostgreSQL on ${server}`,
+          next,
+        },
+      ];
     },
   }),
 ];
@@ -116,9 +124,9 @@ function measured(view: View, server: ServerView, divergence: Divergence): Clust
 }
 
 function verbOf(state: ClusterState, { term }: Divergence): string {
-  if (state.restoredTerms?.includes(term) === true) return 'given up by a restore';
-  return isUnacknowledged(state, term) ? 'unconfirmed commits discarded' : 'lost';
+  if (state.restoredTerms?.includes(term) === true) return 'data discarded by a restore';
+  return isUnacknowledged(state, term) ? 'unconfirmed commits discarded' : 'data lost';
 }
 
 const inWords = ({ transactions, bytes, fromLsn, toLsn }: Divergence): string =>
-  `${transactions} transactions, ${formatSize(bytes)} of WAL (${fromLsn} to ${toLsn})`;
+  `${transactions} ${transactions === 1 ? 'transaction' : 'transactions'}, ${formatSize(bytes)} of WAL (${fromLsn} to ${toLsn})`;

@@ -33,17 +33,17 @@ function underRestart({ state, servers }: View): UnderRestart | null {
 
 /** Why the server's restart is complete or unnecessary; null while it is pending. */
 function whyDone({ name, server }: UnderRestart, view: View): string | null {
-  if (server === null) return `${name} is not in the spec any more`;
-  if (view.state.fenced.includes(name)) return `${name} is kept stopped`;
-  if (isIdle(server, view)) return `PostgreSQL does not run on ${name}`;
+  if (server === null) return `${name} is no longer in the spec`;
+  if (view.state.fenced.includes(name)) return `${name} is fenced`;
+  if (isIdle(server, view)) return `PostgreSQL is not running on ${name}`;
   if (server.report?.restartedFor !== view.state.restart?.id) return null;
   // PostgreSQL has restarted, but the container must also be up to date.
   if (isDrifted(server, view) || isBeingReplaced(server, view)) return null;
-  if (server.asPrimary !== null) return `${name} has been restarted and accepts writes`;
+  if (server.asPrimary !== null) return `${name} has restarted and is accepting writes`;
   if (isDelayed(server.spec)) {
-    return isFollowing(server, view) ? `${name} has been restarted and replays again` : null;
+    return isFollowing(server, view) ? `${name} has restarted and is replaying WAL` : null;
   }
-  return streamsAgain(server, view) ? `${name} has been restarted and streams again` : null;
+  return streamsAgain(server, view) ? `${name} has restarted and is streaming` : null;
 }
 
 /** Also checks the standby's own report, because the primary's may predate the restart. */
@@ -53,33 +53,33 @@ const streamsAgain = (server: ServerView, view: View): boolean =>
 function whatItDoes({ name, server }: UnderRestart, view: View): string {
   const { state } = view;
   const report = server?.report ?? null;
-  if (report === null) return `${name} does not answer`;
+  if (report === null) return `${name} is not responding`;
   if (report.problem !== null) return `${name}: ${report.problem.message}`;
   if (report.restartedFor !== state.restart?.id) return whatItWaitsFor(name, view);
   return server?.asStandby == null
     ? `PostgreSQL on ${name} is ${report.postgres.state}`
-    : `${name} has been restarted, and does not stream yet`;
+    : `${name} has restarted but is not streaming yet`;
 }
 
 function whatItWaitsFor(name: string, view: View): string {
-  if (isToBeRelieved(view.state)) return `a standby has to take over from ${name} first`;
+  if (isToBeRelieved(view.state)) return `waiting for a switchover before restarting ${name}`;
   const isRollout = view.state.restart?.rollout !== undefined;
   const why = isRollout ? whyNotNow(view, name) : null;
   return why === null
-    ? `${name} is told to restart PostgreSQL`
-    : `${name} is to be restarted, but ${why}`;
+    ? `waiting for ${name} to restart PostgreSQL`
+    : `the restart of ${name} is postponed: ${why}`;
 }
 
 function whatItsCopyWaitsFor(asked: RecloneAsked, view: View): string {
   const { name, server } = asked;
   const reason = whyNotYet(asked, view);
-  if (reason !== null) return `${name} is to be cloned again, but ${reason}`;
+  if (reason !== null) return `the reclone of ${name} is postponed: ${reason}`;
   const report = server?.report ?? null;
   if (report?.problem != null) return `${name}: ${report.problem.message}`;
   if (report?.busy != null) return `${name} is ${report.busy}`;
   return report?.reclonedFor === asked.id
-    ? `${name} has been cloned again, and does not follow the primary yet`
-    : `${name} is told to replace its data by a new copy`;
+    ? `${name} was recloned but is not replicating from the primary yet`
+    : `waiting for ${name} to start recloning`;
 }
 
 const isFenced = (view: View, { name }: ServerView): boolean => view.state.fenced.includes(name);
@@ -88,16 +88,17 @@ export const maintenanceRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'primary-fenced',
     section: 'maintenance',
-    about: 'The primary is kept stopped by a person: nobody accepts writes, nobody is promoted.',
+    about:
+      'A user has fenced the primary. The cluster accepts no writes, and no standby is promoted automatically.',
     when: (view) => (view.primary !== null && isFenced(view, view.primary) ? view.primary : null),
     because: ({ name }, { spec }) =>
-      `${name} is the primary and is kept stopped by \`pgswarm fence\`: nobody accepts writes; pgswarm unfence ${spec.cluster} ${name} ends it`,
+      `the primary ${name} is fenced, so the cluster accepts no writes; to start the server, run: pgswarm unfence ${spec.cluster} ${name}`,
     condition: { type: 'Ready', reason: 'Fenced' },
   }),
   rule<readonly ServerView[]>({
     id: 'fenced-server',
     section: 'maintenance',
-    about: 'A standby is kept stopped by a person.',
+    about: 'A user has fenced a standby.',
     when: (view) => {
       const fenced = view.servers.filter((each) => each !== view.primary && isFenced(view, each));
       return fenced.length === 0 ? null : fenced;
@@ -106,7 +107,7 @@ export const maintenanceRules: readonly Rule[] = [
       fenced
         .map(
           ({ name }) =>
-            `${name} is kept stopped by \`pgswarm fence\`; pgswarm unfence ${spec.cluster} ${name} ends it`,
+            `${name} is fenced; to start the server, run: pgswarm unfence ${spec.cluster} ${name}`,
         )
         .join('; '),
     condition: { type: 'ServersReady', reason: 'Fenced' },
@@ -114,7 +115,7 @@ export const maintenanceRules: readonly Rule[] = [
   rule<UnderRestart & { why: string }>({
     id: 'restart-next',
     section: 'maintenance',
-    about: 'A server has been restarted and does its work again: the next one has its turn.',
+    about: 'Continues a rolling restart with the next server once the restarted server is healthy.',
     when: (view) => {
       const found = underRestart(view);
       const why = found === null ? null : whyDone(found, view);
@@ -130,10 +131,11 @@ export const maintenanceRules: readonly Rule[] = [
   rule<UnderRestart>({
     id: 'restart-waits',
     section: 'maintenance',
-    about: 'A server is being restarted; the others wait until it does its work again.',
+    about: 'A server is restarting. The remaining servers wait until it is healthy.',
     when: underRestart,
     because: (found, view) => {
-      const then = found.others.length === 0 ? '' : `; then ${found.others.join(', ')}`;
+      const then =
+        found.others.length === 0 ? '' : `; remaining servers: ${found.others.join(', ')}`;
       return `${whatItDoes(found, view)}${then}`;
     },
     condition: { type: 'ServersReady', reason: 'RestartUnderWay' },
@@ -141,8 +143,7 @@ export const maintenanceRules: readonly Rule[] = [
   rule<{ name: string; why: string }>({
     id: 'reclone-over',
     section: 'maintenance',
-    about:
-      'A standby has replaced its data by a new copy, or there is nothing to replace any more.',
+    about: 'Clears a reclone request that has completed or no longer applies.',
     when: (view) => {
       const asked = recloneAsked(view);
       const why = asked === null ? null : whyRecloneOver(asked, view);
@@ -151,14 +152,14 @@ export const maintenanceRules: readonly Rule[] = [
     because: ({ why }) => why,
     steps: ({ name, why }, view) =>
       recorded(recloneEnded(view.state, name), {
-        summary: `end the request to clone ${name} again`,
+        summary: `clear the reclone request for ${name}`,
         message: why,
       }),
   }),
   rule<RecloneAsked>({
     id: 'reclone-waits',
     section: 'maintenance',
-    about: 'A standby replaces its data by a new copy of the primary’s, since a person wants that.',
+    about: "A standby is being recloned from the primary at a user's request.",
     when: recloneAsked,
     because: whatItsCopyWaitsFor,
     condition: { type: 'ServersReady', reason: 'RecloneUnderWay' },
@@ -166,11 +167,11 @@ export const maintenanceRules: readonly Rule[] = [
 ];
 
 function summaryOf([next]: readonly string[], { state }: View): string {
-  if (next === undefined) return 'end the restart';
+  if (next === undefined) return 'complete the restart';
   return next === state.primary && state.restart?.rollout?.primary === 'relieved'
-    ? `the turn of the primary ${next} to be restarted`
+    ? `prepare to restart the primary ${next}`
     : `restart PostgreSQL on ${next}`;
 }
 
 const nextOf = (others: readonly string[]): string =>
-  others[0] === undefined ? 'it was the last one' : `${others[0]} is next`;
+  others[0] === undefined ? 'no more servers need a restart' : `${others[0]} is next`;

@@ -100,7 +100,7 @@ function wrongNetwork(view: View): WrongNetwork | null {
   const differences = [
     ...(seen.subnets.includes(network.subnet)
       ? []
-      : [`has the subnet ${seen.subnets.join(', ')}, the spec asks for ${network.subnet}`]),
+      : [`has subnet ${seen.subnets.join(', ')}, but the spec requires ${network.subnet}`]),
     // Options that the spec does not set are not compared.
     ...Object.entries(networkOptions(network))
       .filter(([name, value]) => seen.options?.[name] !== value)
@@ -110,8 +110,8 @@ function wrongNetwork(view: View): WrongNetwork | null {
 }
 
 function optionText(name: string, present: string | undefined, wanted: string): string {
-  if (wanted === '') return `was made without the option ${name}, the spec asks for it`;
-  return `was made with ${name}=${present ?? '(Docker’s own)'}, the spec asks for ${wanted}`;
+  if (wanted === '') return `was created without the option ${name}, which the spec requires`;
+  return `was created with ${name}=${present ?? '(Docker default)'}, but the spec requires ${wanted}`;
 }
 
 /**
@@ -134,12 +134,12 @@ const isRival = ({ driver, subnets }: NetworkSeen, { spec }: View): boolean =>
 /** The remedy depends on whether the network exists, because its subnet cannot be changed. */
 function rivalRemedy(view: View): string {
   if (ownNetwork(view) !== undefined) {
-    return 'remove that network, or delete the cluster (the volumes are kept) and apply it again with another subnet';
+    return 'remove that network, or delete the cluster (the volumes are kept) and apply it again with a different subnet';
   }
   const { cluster } = view.spec;
   const around = view.swarm ?? NOTHING_AROUND;
   const free = freeSubnet(takenSubnets(cluster, [], around), around);
-  return `remove that network, or apply the cluster with another subnet, such as ${free}`;
+  return `remove that network, or apply the cluster with a different subnet, such as ${free}`;
 }
 
 const missingNetwork = (view: View): boolean =>
@@ -171,8 +171,7 @@ export const objectRules: readonly Rule[] = [
   rule<NetworkSeen>({
     id: 'network-overlaps',
     section: 'objects',
-    about:
-      'Another network has the subnet, or a part of it: Swarm would never give this one its addresses.',
+    about: "The cluster's subnet overlaps another network, so Swarm cannot allocate its addresses.",
     when: rivalNetwork,
     because: (rival, view) =>
       `${view.spec.network.subnet} overlaps ${rival.subnets.join(', ')}, the subnet of the network ${rival.name}: ${rivalRemedy(view)}`,
@@ -184,16 +183,16 @@ export const objectRules: readonly Rule[] = [
     id: 'network-differs',
     section: 'objects',
     about:
-      'The network exists with another subnet, or other options; Swarm cannot change it while it is used.',
+      'The network exists with a different subnet or different options. Swarm cannot change a network that is in use.',
     when: wrongNetwork,
     because: ({ name, differences }) =>
-      `the network ${name} ${differences.join('; it ')}: write in the spec what it has, or delete the cluster (the volumes are kept) and apply it again`,
+      `the network ${name} ${differences.join('; it ')}; change the spec to match the network, or delete the cluster (the volumes are kept) and apply it again`,
     condition: notReady('NetworkDiffers'),
   }),
   rule<true>({
     id: 'network-create',
     section: 'objects',
-    about: 'The cluster’s own overlay network does not exist.',
+    about: "Creates the cluster's overlay network if it does not exist.",
     when: (view) => (missingNetwork(view) ? true : null),
     because: (_, view) => `the network ${networkName(view.spec.cluster)} does not exist`,
     steps: (_, view) => [{ kind: 'create-network', network: desiredNetwork(view.spec) }],
@@ -201,7 +200,8 @@ export const objectRules: readonly Rule[] = [
   rule<readonly Step[]>({
     id: 'secrets-create',
     section: 'objects',
-    about: 'A secret of the cluster does not exist: it is derived again, with the same value.',
+    about:
+      'Creates missing secrets. A recreated secret has the same value, because it is derived from the root key.',
     when: (view) => {
       const { swarm, desired } = view;
       if (swarm === null || desired === null) return null;
@@ -212,13 +212,14 @@ export const objectRules: readonly Rule[] = [
         ? null
         : missing.map((secret) => ({ kind: 'create-secret', secret }));
     },
-    because: (steps) => `${steps.length} of the cluster’s secrets do not exist`,
+    because: (steps) =>
+      `${steps.length} of the cluster's secrets ${steps.length === 1 ? 'is' : 'are'} missing`,
     steps: (steps) => steps,
   }),
   rule<ServerView>({
     id: 'node-unresolved',
     section: 'objects',
-    about: 'A server’s node selector matches no node, or more than one.',
+    about: "A server's node selector matches no node, or more than one.",
     when: (view) => view.servers.find(({ nodeProblem }) => nodeProblem !== null) ?? null,
     because: (server) => `${server.name}: ${server.nodeProblem ?? ''}`,
     condition: notReady('NodeUnresolved'),
@@ -227,16 +228,17 @@ export const objectRules: readonly Rule[] = [
     id: 'port-shared',
     section: 'objects',
     about:
-      'Two servers have come to want one port of one node, by a label that was moved: Swarm starts only one of them.',
+      'Two servers use the same port on the same node because a node label was moved. Swarm can start only one of them.',
     when: sharedPlace,
     because: ([one, other]) =>
-      `${one.name} and ${other.name} both want port ${one.spec.port} of ${one.nodeName ?? 'one node'}, and only one of them can have it: give one of them another port or node`,
+      `${one.name} and ${other.name} both use port ${one.spec.port} on ${one.nodeName ?? 'the same node'}; assign a different port or node to one of them`,
     condition: notReady('PortShared'),
   }),
   rule<readonly ServiceDesired[]>({
     id: 'services-create',
     section: 'objects',
-    about: 'A server has no service: new, or removed by hand. Its volumes are found again.',
+    about:
+      'Creates the service for a new server, or recreates a service that was removed manually. Existing volumes are reused.',
     when: (view) => {
       if (view.swarm === null) return null;
       const missing = (view.desired?.services ?? []).filter(({ server }) =>
@@ -252,9 +254,10 @@ export const objectRules: readonly Rule[] = [
     id: 'service-update',
     section: 'objects',
     about:
-      'A service is not as the spec wants it: edited by hand, or the spec or the image changed. Standbys first, one at a time.',
+      'Updates a service after a manual edit or a change to the spec or image. Servers are updated one at a time, standbys first.',
     when: nextUpdate,
-    because: ({ server, paths }) => `the service of ${server.name} differs: ${paths.join(', ')}`,
+    because: ({ server, paths }) =>
+      `the service of ${server.name} differs from the spec: ${paths.join(', ')}`,
     steps: ({ seen, desired, paths }) => [
       {
         kind: 'update-service',
@@ -269,24 +272,24 @@ export const objectRules: readonly Rule[] = [
     id: 'image-again',
     section: 'objects',
     about:
-      'A node could not fetch the image: its service is sent again, with the logins that this operator has.',
+      "Retries a failed image pull by resubmitting the service with this operator's registry credentials.",
     when: unfetched,
     because: ({ server }) =>
-      `${server.nodeName ?? 'the node'} of ${server.name} could not fetch the image`,
+      `${server.nodeName ?? 'the node'} could not pull the image for ${server.name}`,
     steps: ({ seen, desired }) => [
       {
         kind: 'update-service',
         service: desired,
         id: seen.id,
         version: seen.version,
-        differences: ['its image is fetched again'],
+        differences: ['retry the image pull'],
       },
     ],
   }),
   rule<ServiceSeen>({
     id: 'service-remove',
     section: 'objects',
-    about: 'A service of this cluster belongs to no server of the spec; its volumes are kept.',
+    about: 'Removes a service that is no longer in the spec. Its volumes are kept.',
     when: (view) => {
       const { desired } = view;
       if (desired === null || desired.services.length < view.servers.length) return null;
@@ -300,7 +303,7 @@ export const objectRules: readonly Rule[] = [
         ) ?? null
       );
     },
-    because: ({ name }) => `${name} belongs to no server of the spec; its volumes are kept`,
+    because: ({ name }) => `service ${name} is no longer in the spec; its volumes are kept`,
     steps: ({ id, name }) => [{ kind: 'remove-service', id, name }],
   }),
 ];

@@ -98,13 +98,14 @@ function wholeGapOf({ kind, writeGapMs, at }: LastChange, { situation }: View): 
 }
 
 const gapText = (ms: number | null): string =>
-  ms === null ? '' : `, write gap ${Math.round(ms)} ms`;
+  ms === null ? '' : `, write downtime ${Math.round(ms)} ms`;
 
 export const promotionRules: readonly Rule[] = [
   rule<InFlight & { timeline: number }>({
     id: 'promotion-finish',
     section: 'switchover',
-    about: 'The new primary accepts writes: the change is over, and its write gap is recorded.',
+    about:
+      'Completes the role change and records the write downtime once the new primary accepts writes.',
     when: (view) => {
       const found = inFlight(view, 'promoting');
       const obeys = found?.to?.report?.obeys;
@@ -126,7 +127,7 @@ export const promotionRules: readonly Rule[] = [
       };
       const rest = isAnswered
         ? gapText(result.writeGapMs)
-        : `; commits wait for ${describeSet(state.sync.wanted)}`;
+        : `; commits are waiting for ${describeSet(state.sync.wanted)}`;
       // An earlier version may have named the primary without assessing the loss.
       const assessed = lossAssessed(state, {
         proof: null,
@@ -134,28 +135,29 @@ export const promotionRules: readonly Rule[] = [
         subscriptions: confirmedTooMuch(view, state.term - 1, [found.from, found.to]),
       });
       const next = finishChange(assessed, change, result);
-      const loss = next.lastChange?.loss === 'unknown' ? '; loss unknown' : '';
+      const loss = next.lastChange?.loss === 'unknown' ? '; data loss unknown' : '';
       return recorded(next, {
         summary: `record that ${change.to ?? ''} is the primary`,
-        message: `${change.to ?? ''} is primary now, ${change.from} was before${rest}${loss}`,
+        message: `${change.to ?? ''} is now the primary (previously ${change.from})${rest}${loss}`,
       });
     },
   }),
   rule<LastChange>({
     id: 'promotion-answered',
     section: 'switchover',
-    about: 'The standbys for which commits wait follow the new primary: the write gap is over.',
+    about:
+      'Records the end of the write downtime once the synchronous standbys are streaming from the new primary.',
     when: ({ state, situation }) => {
       const { change, lastChange } = state;
       const isOpen = change === null && lastChange?.areCommitsWaiting === true;
       return isOpen && areCommitsAnswered(state, situation.observation.reports) ? lastChange : null;
     },
-    because: ({ to }) => `${to} answers commits`,
+    because: ({ to }) => `${to} is acknowledging commits`,
     steps: (last, view) => {
       const writeGapMs = wholeGapOf(last, view);
       return recorded(commitsAnswered(view.state, writeGapMs), {
-        summary: `record that ${last.to} answers commits`,
-        message: `${last.to} answers commits again${gapText(writeGapMs)}`,
+        summary: `record that writes have resumed on ${last.to}`,
+        message: `${last.to} is acknowledging commits again${gapText(writeGapMs)}`,
       });
     },
   }),
@@ -166,8 +168,7 @@ export const promotionWaits: readonly Rule[] = [
   rule<InFlight>({
     id: 'promotion-await',
     section: 'switchover',
-    about:
-      'The new primary has been named and is being promoted; nothing else may happen to the cluster.',
+    about: 'The new primary is being promoted. All other changes to the cluster wait.',
     when: (view) => inFlight(view, 'promoting'),
     because: ({ change, to }) => {
       const problem = to?.report?.problem;

@@ -38,7 +38,7 @@ function requested(view: View): Request | null {
   const rollout = state.request === null ? state.restart?.rollout : undefined;
   if (rollout !== undefined) {
     // Do not switch back during a rollout, because the target may not have been restarted yet.
-    const because = `servers are being restarted (${rollout.because}), and it takes over afterwards`;
+    const because = `the switchover will start after the rolling restart (${rollout.because})`;
     const obstacle = { reason: 'RestartUnderWay', because };
     return relieved(view) ?? { target, reason: wish.reason, obstacle };
   }
@@ -52,7 +52,7 @@ interface Wish {
 
 function byHand({ state }: View): Wish | null {
   const { request } = state;
-  return request === null ? null : { to: request.to, reason: `asked for by ${request.by}` };
+  return request === null ? null : { to: request.to, reason: `requested by ${request.by}` };
 }
 
 /**
@@ -61,7 +61,9 @@ function byHand({ state }: View): Wish | null {
 function declared(view: View): Wish | null {
   const { spec, state, generation } = view;
   if (activeOverride(view) !== null) {
-    return isFailbackDue(view) ? { to: spec.primary, reason: 'it is back (failback: auto)' } : null;
+    return isFailbackDue(view)
+      ? { to: spec.primary, reason: 'the declared primary has recovered (failback: auto)' }
+      : null;
   }
   return spec.primary === state.primary
     ? null
@@ -104,7 +106,7 @@ function reliefOf({ primary, swarm, state }: View): Relief | null {
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
   if (isForRoom) return urgent(`the data volume of ${name} is full`);
-  if (report?.isLeaving === true) return urgent(`the container of ${name} is to end`);
+  if (report?.isLeaving === true) return urgent(`the container of ${name} is shutting down`);
   if (!isToBeRelieved(state)) return null;
   return { reason: reasonOfTurn(state), cause: 'turn', isUrgent: false, isForRoom };
 }
@@ -132,7 +134,7 @@ function obstacleOf(view: View, target: ServerView): Obstacle | null {
     const nextMs = Date.parse(refusal.at) + retryAfterMs(refusal.attempts);
     if (Date.parse(view.situation.now) < nextMs) {
       const at = new Date(nextMs).toISOString();
-      const because = `the last attempt was given up: ${refusal.because}; it is tried again at ${at}, or when the spec is changed`;
+      const because = `the last attempt was aborted: ${refusal.because}; the switchover will be retried at ${at}, or when the spec changes`;
       return { reason: 'SwitchoverGivenUp', because };
     }
   }
@@ -143,13 +145,13 @@ function obstacleOf(view: View, target: ServerView): Obstacle | null {
 function divergenceEnds({ declared, to }: Override, { spec, situation }: View): string {
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {
-    return `; the role moves back when ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
+    return `; failback starts once ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
   }
   if (failback === 'adopt' && situation.record.source.kind === 'git') {
-    return `; ${situation.record.source.path} is changed by a commit (failback: adopt)`;
+    return `; the operator will commit the new primary to ${situation.record.source.path} (failback: adopt)`;
   }
-  const hint = failback === 'adopt' ? ' (failback: adopt needs a spec from Git)' : '';
-  return `: write \`primary: ${to}\` into the spec to keep it, or run \`pgswarm promote ${spec.cluster} ${declared}\` to move back${hint}`;
+  const hint = failback === 'adopt' ? ' (failback: adopt requires a cluster managed from Git)' : '';
+  return `; set \`primary: ${to}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${declared}\` to switch back${hint}`;
 }
 
 export const requestRules: readonly Rule[] = [
@@ -157,29 +159,29 @@ export const requestRules: readonly Rule[] = [
     id: 'override-over',
     section: 'failover',
     about:
-      'The spec names the new primary, or asks for yet another: what it names from now on counts again.',
+      'Clears the failover override when the declared primary changes or matches the current primary, so that `spec.primary` is enforced again.',
     when: (view) =>
       view.state.change === null && activeOverride(view) === null ? view.state.override : null,
     because: ({ declared }, { spec, state }) =>
       state.primary === spec.primary
         ? `${spec.primary} is primary, as declared`
-        : `the spec declares ${spec.primary} now, and ${declared} before`,
+        : `the declared primary changed from ${declared} to ${spec.primary}`,
     steps: (_, view) =>
       recorded(overrideEnded(view.state), {
-        summary: 'follow the declared primary again',
-        message: `the declared primary (${view.spec.primary}) counts again`,
+        summary: 'resume enforcing the primary declared in the cluster file',
+        message: `the declared primary (${view.spec.primary}) is enforced again`,
       }),
   }),
   rule<Request>({
     id: 'switchover-begin',
     section: 'request',
-    about: 'The spec names another primary, and the target is fit: the switchover begins.',
+    about: 'Starts a switchover when a different primary is requested and the target is eligible.',
     when: (view) => {
       const request = requested(view);
       return request?.obstacle === null ? request : null;
     },
     because: ({ target, reason }, view) =>
-      `${target.name} is to be primary instead of ${view.state.primary ?? 'none'}: ${reason}`,
+      `${target.name} should replace ${view.state.primary ?? 'none'} as primary: ${reason}`,
     steps: ({ target, obstacle: _, ...why }, view) =>
       recorded(
         beginSwitchover(view.state, {
@@ -189,32 +191,32 @@ export const requestRules: readonly Rule[] = [
           ...why,
         }),
         {
-          summary: `CHECKPOINT on ${view.state.primary ?? ''}, while it still accepts writes`,
-          message: `switchover from ${view.state.primary ?? ''} to ${target.name} begins: ${why.reason}`,
+          summary: `run CHECKPOINT on ${view.state.primary ?? ''} while it still accepts writes`,
+          message: `switchover from ${view.state.primary ?? ''} to ${target.name} started: ${why.reason}`,
         },
       ),
   }),
   rule<Request & { obstacle: Obstacle }>({
     id: 'switchover-refused',
     section: 'request',
-    about: 'The spec names another primary, but changing to it now would not be safe.',
+    about: 'A different primary is requested, but a switchover is not currently safe.',
     when: (view) => {
       const request = requested(view);
       return request?.obstacle == null ? null : { ...request, obstacle: request.obstacle };
     },
     because: ({ target, obstacle, reason }, view) =>
-      `${view.state.primary ?? ''} stays primary although ${target.name} is wanted (${reason}): ${obstacle.because}`,
+      `cannot switch over from ${view.state.primary ?? ''} to ${target.name} (${reason}): ${obstacle.because}`,
     condition: ({ obstacle }) => ({ type: 'PrimaryAsDeclared', reason: obstacle.reason }),
   }),
   rule<Override>({
     id: 'primary-diverged',
     section: 'failover',
     about:
-      'Another server than the declared one is primary since a failover, and stays it until a person says otherwise, or failback does.',
+      'After a failover or manual promotion, the current primary differs from the declared primary. It keeps its role until a user or automatic failback changes it.',
     when: activeOverride,
     because: (override, view) => {
       const { declared, from, to, reason, at } = override;
-      const what = `${to} is primary instead of ${declared} since ${at} (${from}: ${reason})`;
+      const what = `${to} is the primary instead of ${declared} (it replaced ${from} at ${at}: ${reason})`;
       return `${what}${divergenceEnds(override, view)}`;
     },
     condition: { type: 'PrimaryAsDeclared', reason: 'PrimaryDiverged' },

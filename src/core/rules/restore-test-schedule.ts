@@ -16,24 +16,25 @@ export const restoreTestScheduleRules: readonly Rule[] = [
     id: 'drill-schedule',
     section: 'backup',
     about:
-      'The schedule of restore tests is new, changed or gone: what was due before does not count.',
+      'Records a new, changed or removed restore drill schedule. Runs that were due before the change are skipped.',
     when: (view) => {
       const { primary, drillSchedule: before } = view.state;
       const wanted = toFollow(view);
       const isSame = wanted?.schedule === before?.schedule && wanted?.timeZone === before?.timeZone;
       return primary === null || isSame ? null : { schedule: wanted };
     },
-    because: (followed) => `the schedule of restore tests has changed: ${describe(followed)}`,
+    because: (followed) => `the restore drill schedule has changed: ${describe(followed)}`,
     steps: (followed, view) =>
       recorded(drillScheduleFollowed(view.state, followed.schedule), {
-        summary: 'follow the schedule of restore tests',
-        message: `restore tests: ${describe(followed)}`,
+        summary: 'update the restore drill schedule',
+        message: `restore drill schedule updated: ${describe(followed)}`,
       }),
   }),
   rule<ScheduleState>({
     id: 'drill-due',
     section: 'backup',
-    about: 'A restore test is due, no other restore is under way, and a server can make it.',
+    about:
+      'Requests a scheduled restore drill when it is due, no other restore is in progress, and a server is available.',
     when: (view) => {
       const { drillSchedule: followed, rehearsal, change, restore } = view.state;
       const dueAt = followed?.nextDueAt ?? null;
@@ -42,7 +43,7 @@ export const restoreTestScheduleRules: readonly Rule[] = [
       const isDue = Date.parse(dueAt) <= Date.parse(view.situation.now);
       return isDue && serverFor(view, { server: serverOf(view) }) !== null ? followed : null;
     },
-    because: ({ nextDueAt }) => `a restore test is due since ${nextDueAt ?? ''}`,
+    because: ({ nextDueAt }) => `a restore drill has been due since ${nextDueAt ?? ''}`,
     steps: (followed, view) => {
       const { now } = view.situation;
       const { nextDueAt } = followed;
@@ -52,7 +53,7 @@ export const restoreTestScheduleRules: readonly Rule[] = [
         backup: null,
         server: serverOf(view),
         ...(view.spec.backup.drill?.remote === true ? { isRemote: true as const } : {}),
-        by: 'the schedule of the spec',
+        by: 'the drill schedule',
         at: now,
       });
       const next = {
@@ -61,8 +62,8 @@ export const restoreTestScheduleRules: readonly Rule[] = [
         last: { dueAt: nextDueAt ?? now, at: now },
       };
       return recorded(drillScheduleFollowed(requested, next), {
-        summary: 'ask for a restore test',
-        message: `a restore test is due since ${nextDueAt ?? ''}`,
+        summary: 'request a restore drill',
+        message: `requested the restore drill scheduled for ${nextDueAt ?? ''}`,
       });
     },
   }),
@@ -78,4 +79,6 @@ function toFollow({ spec, situation }: View): ScheduleState | null {
 const serverOf = ({ spec }: View): string | null => spec.backup.drill?.server ?? null;
 
 const describe = ({ schedule }: Followed): string =>
-  schedule === null ? 'none by itself' : `the next one at ${schedule.nextDueAt ?? 'no time'}`;
+  schedule === null
+    ? 'no drills are scheduled'
+    : `next run ${schedule.nextDueAt ?? 'not scheduled'}`;

@@ -65,7 +65,7 @@ export const restoreRules: readonly Rule[] = [
   rule<Trial & { prospect: RestoreProspect }>({
     id: 'restore-refused',
     section: 'restore',
-    about: 'The point that is asked for cannot be reached: nothing is touched.',
+    about: 'Rejects a restore whose recovery target is unreachable. No data is changed.',
     when: (view) => {
       const found = prospect(view);
       return found?.prospect.isPossible === false ? found : null;
@@ -73,15 +73,15 @@ export const restoreRules: readonly Rule[] = [
     because: ({ prospect }) => prospect.words,
     steps: ({ prospect, order }, view) =>
       recorded(refuseRestore(view.state, order, prospect.words, view.situation.now), {
-        summary: 'leave everything as it is',
-        message: `no restore to ${describeTarget(order.target)}: ${prospect.words}`,
+        summary: 'reject the restore request without changing any data',
+        message: `could not restore to ${describeTarget(order.target)}: ${prospect.words}`,
       }),
   }),
   rule<Trial & { prospect: RestoreProspect }>({
     id: 'restore-begin',
     section: 'restore',
     about:
-      'The point can be reached: PostgreSQL is stopped everywhere, and a copy is brought up to it.',
+      'Stops PostgreSQL on all servers and recovers a copy of the data once the recovery target is known to be reachable.',
     when: (view) => {
       const found = prospect(view);
       return found?.prospect.isPossible === true && view.state.change === null ? found : null;
@@ -89,14 +89,15 @@ export const restoreRules: readonly Rule[] = [
     because: ({ prospect }) => prospect.words,
     steps: ({ prospect, order, server }, view) =>
       recorded(beginRestore(view.state, order, view.situation.now), {
-        summary: `stop PostgreSQL everywhere; restore ${server.name}`,
-        message: `restoring to ${describeTarget(order.target)}, asked for by ${order.by}: ${prospect.words}`,
+        summary: `stop PostgreSQL on all servers and restore ${server.name}`,
+        message: `restoring to ${describeTarget(order.target)}, requested by ${order.by}: ${prospect.words}`,
       }),
   }),
   rule<Trial>({
     id: 'restore-look',
     section: 'restore',
-    about: 'A point is asked for: its server looks whether the archive leads there.',
+    about:
+      'A server is checking whether the requested recovery target can be reached from its archive.',
     when: (view) => {
       const found = underWay(view);
       const order = found?.task.wanted ?? null;
@@ -111,19 +112,19 @@ export const restoreRules: readonly Rule[] = [
     id: 'restore-accept',
     section: 'restore',
     about:
-      'A person has accepted what was restored: a new term begins, and with it a new timeline.',
+      'Promotes the restored server after a user accepts the restore. This starts a new term and a new timeline.',
     when: (view) => {
       const found = trial(view, 'accept');
       return found !== null && progressOf(found)?.state === 'reached' ? found : null;
     },
-    because: ({ order }) => `${describeTarget(order.target)} was accepted`,
+    because: ({ order }) => `the restore to ${describeTarget(order.target)} was accepted`,
     steps: ({ order, server }, view) => {
       const contract = contractOfNewPrimary(view, server.name);
       const sync = syncOfNewPrimary(view, server.name);
       const next = promoteRestored(view.state, { contract, sync }, view.situation.now);
       return recorded(next, {
         summary: `promote ${server.name}`,
-        message: `restored to ${describeTarget(order.target)} and accepted: ${server.name} is promoted`,
+        message: `the restore to ${describeTarget(order.target)} was accepted; promoting ${server.name}`,
       });
     },
   }),
@@ -131,23 +132,23 @@ export const restoreRules: readonly Rule[] = [
     id: 'restore-finish',
     section: 'restore',
     about:
-      'The restored server is primary, and nothing is set aside any more: the others follow it.',
+      'Completes the restore once the primary is running on the restored data. The other servers then rejoin as standbys.',
     when: (view) => {
       const found = trial(view, 'accepted');
       const isPrimary = view.state.change === null && found?.server.asPrimary != null;
       return found !== null && isPrimary && hasLeft(found) ? found : null;
     },
-    because: ({ server }) => `${server.name} is primary with what was restored`,
+    because: ({ server }) => `${server.name} is running as primary with the restored data`,
     steps: ({ order, server }, view) =>
       recorded(endRestore(view.state, 'accepted', wordsOf(order), view.situation.now), {
-        summary: 'let the other servers follow',
-        message: `${server.name} is primary with what was restored; the others follow it`,
+        summary: 'start the other servers as standbys',
+        message: `${server.name} is running as primary with the restored data; the other servers will rejoin as standbys`,
       }),
   }),
   rule<Found>({
     id: 'restore-undone',
     section: 'restore',
-    about: 'A person has taken the restore back: the data from before is in its place again.',
+    about: 'Ends a restore that a user has undone, once the original data is back in place.',
     when: (view) => {
       const found = trial(view, 'undo');
       if (found === null) return null;
@@ -158,19 +159,19 @@ export const restoreRules: readonly Rule[] = [
     },
     because: ({ server }) =>
       server.report === null
-        ? `${server.name} is silent, and will go back when it comes again`
-        : `${server.name} has its data from before again`,
+        ? `${server.name} is not reporting and will revert to its original data when it returns`
+        : `${server.name} has reverted to its original data`,
     steps: ({ server }, view) =>
-      recorded(endRestore(view.state, 'undone', 'it was taken back', view.situation.now), {
+      recorded(endRestore(view.state, 'undone', 'the restore was undone', view.situation.now), {
         summary: `start ${server.name} again as primary`,
-        message: `the restore is undone: ${server.name} goes on with its data from before`,
+        message: `the restore was undone: ${server.name} continues with its original data`,
       }),
   }),
   rule<Trial>({
     id: 'restore-wait',
     section: 'restore',
     about:
-      'A copy is restored, or waits for a person to accept it, to go back, or to try another point.',
+      'A restore is running, or is waiting for a user to accept it, undo it or choose a different recovery target.',
     when: (view) => {
       const found = underWay(view);
       const order = found?.task.current ?? null;
@@ -197,20 +198,20 @@ function progressText(found: Trial, view: View): string {
   if (report === null) return silenceOf(server, view);
   if (report.problem !== null) return `${server.name}: ${report.problem.message}`;
   if (report.busy !== null) return `${server.name} is ${report.busy}`;
-  if (task.decision === 'undo') return `${server.name} goes back to its data from before`;
+  if (task.decision === 'undo') return `${server.name} is reverting to its original data`;
   if (task.decision === 'accepted') {
-    return `${server.name} is being promoted with what was restored`;
+    return `${server.name} is being promoted with the restored data`;
   }
   const progress = progressOf(found);
   if (progress === null) return `${server.name} is about to be restored to ${point}`;
   const verb = `pgswarm restore ${view.spec.cluster}`;
-  const commit =
-    progress.lastCommitAt === null ? '' : `, the last commit is of ${progress.lastCommitAt}`;
+  const commit = progress.lastCommitAt === null ? '' : `, last commit at ${progress.lastCommitAt}`;
   const where = `at ${progress.lsn ?? '?'}${commit}`;
-  if (progress.state === 'replaying') return `${server.name} replays WAL up to ${point}: ${where}`;
+  if (progress.state === 'replaying')
+    return `${server.name} is replaying WAL up to ${point}: ${where}`;
   const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
   if (progress.state === 'ended') {
-    return `${server.name} has replayed all WAL without coming to ${point}: ${where}${remark}; try another point, or go back: ${verb} --undo`;
+    return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}; choose a different recovery target, or run: ${verb} --undo`;
   }
-  return `${server.name} is restored to ${point}: ${where}${remark}; look: pgswarm psql ${view.spec.cluster}; then ${verb} --accept, ${verb} --undo, or another point`;
+  return `${server.name} is restored to ${point}: ${where}${remark}; inspect the data with pgswarm psql ${view.spec.cluster}, then run ${verb} --accept or ${verb} --undo, or choose a different recovery target`;
 }

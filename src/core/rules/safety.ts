@@ -20,16 +20,17 @@ export const safetyRules: readonly Rule[] = [
   rule<true>({
     id: 'swarm-unseen',
     section: 'safety',
-    about: 'Swarm has not answered lately: its objects are unknown, and none is made or changed.',
+    about:
+      'Swarm has not responded recently. No Swarm objects are created or changed while their state is unknown.',
     when: ({ swarm }) => (swarm === null ? true : null),
-    because: () => 'Swarm has not answered; see docker node ls on a manager',
+    because: () => 'Swarm is not responding; check docker node ls on a manager',
     condition: { type: 'ObjectsReady', reason: 'SwarmUnknown' },
   }),
   rule<ServerView>({
     id: 'unlisted-primary-silent',
     section: 'safety',
     about:
-      'The server that is primary accepts no writes, and the spec does not list it any more: nobody is promoted before it does.',
+      'The primary is not accepting writes and has been removed from the spec. No standby is promoted until the primary is listed again.',
     when: (view) => {
       const unlisted = unlistedPrimary(view);
       return unlisted?.asPrimary === null && !isRestoring(view.state) ? unlisted : null;
@@ -44,10 +45,10 @@ export const safetyRules: readonly Rule[] = [
     id: 'primary-not-among-servers',
     section: 'safety',
     about:
-      'The spec does not list the server that is primary any more: nothing is done until it does, and the primary goes on.',
+      'The current primary has been removed from the spec. It keeps running, and the operator takes no action until it is listed again.',
     when: ({ primary, state }) => (primary === null ? state.primary : null),
     because: (name, { spec }) =>
-      `${name} is the primary, but not among the servers of the spec: list it again, declare ${spec.primary} as primary, and remove ${name} when that is done`,
+      `${name} is the primary but is missing from spec.servers; add it again, declare ${spec.primary} as primary, and remove ${name} after the switchover`,
     condition: { type: 'SpecValid', reason: 'PrimaryNotAmongServers' },
     blocks: true,
   }),
@@ -55,25 +56,26 @@ export const safetyRules: readonly Rule[] = [
     id: 'change-unknown',
     section: 'safety',
     about:
-      'A later version has begun a change of role in a way that this one does not know: it is left alone.',
+      'A newer operator started a role change that this version does not support. The operator takes no action.',
     when: ({ state: { change } }) =>
       change === null || (change.phase in PHASES && change.kind in KINDS) ? null : change,
     because: ({ kind, phase, from }) =>
-      `a later pgswarm has begun a ${kind} from ${from} (${phase}), which this operator does not know: upgrade it again, pgswarm upgrade`,
+      `a newer pgswarm version started a ${kind} from ${from} (phase ${phase}) that this operator cannot continue; to upgrade the operator, run: pgswarm upgrade`,
     condition: { type: 'Ready', reason: 'ChangeUnknown' },
     blocks: true,
   }),
   rule<ServerView>({
     id: 'second-primary',
     section: 'safety',
-    about: 'A server accepts writes that is not the primary of this term; it is told to stop.',
+    about:
+      'A server other than the recorded primary is accepting writes and is instructed to stop.',
     when: ({ servers, state }) =>
       servers.find(
         ({ name, asPrimary, report }) =>
           asPrimary !== null && name !== state.primary && report?.obeys?.term === state.term,
       ) ?? null,
     because: ({ name }, { state }) =>
-      `${name} accepts writes, but ${state.primary ?? 'nobody'} is the primary of term ${state.term}; it is told to stop`,
+      `${name} is accepting writes, but ${state.primary ?? 'no server'} is the primary for term ${state.term}; stopping ${name}`,
     condition: { type: 'Ready', reason: 'SecondPrimary' },
   }),
 ];

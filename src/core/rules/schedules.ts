@@ -23,7 +23,8 @@ export const scheduleRules: readonly Rule[] = [
   rule<Schedules>({
     id: 'schedules-follow',
     section: 'backup',
-    about: 'Schedules are new, changed, suspended or gone: what was due before does not count.',
+    about:
+      'Records new, changed, suspended or removed backup schedules. Runs that were due before the change are skipped.',
     when: (view) => {
       const { state } = view;
       if (state.primary === null) return null;
@@ -34,24 +35,24 @@ export const scheduleRules: readonly Rule[] = [
         declared.every((each) => isSame(each, schedules[each.name]));
       return isFollowed ? null : toFollow(declared, view);
     },
-    because: (schedules) => `the schedules of backups have changed: ${describe(schedules)}`,
+    because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
     steps: (schedules, view) =>
       recorded(schedulesFollowed(view.state, schedules), {
-        summary: 'follow the schedules of backups',
-        message: `schedules of backups: ${describe(schedules)}`,
+        summary: 'update the backup schedules',
+        message: `backup schedules updated: ${describe(schedules)}`,
       }),
   }),
   rule<DueSchedule>({
     id: 'schedule-due',
     section: 'backup',
     about:
-      'A schedule is due, no backup and no restarts are under way, and a server can take one: once, however often it was missed.',
+      'Requests a scheduled backup when it is due, no backup or restart is in progress, and a server is available. A single backup replaces all missed runs.',
     when: (view) => {
       const { backup, change, restart } = view.state;
       if (backup !== null || change !== null || restart !== null) return null;
       return dueIn(view).find(({ spec }) => serverFor(view, spec) !== null) ?? null;
     },
-    because: ({ spec, since }) => `schedule ${spec.name} is due since ${since}`,
+    because: ({ spec, since }) => `schedule ${spec.name} has been due since ${since}`,
     steps: ({ spec, followed, since }, view) => {
       const { now } = view.situation;
       const due = dueBy(spec, since, now) ?? { at: since, count: 1 };
@@ -64,18 +65,18 @@ export const scheduleRules: readonly Rule[] = [
         },
       };
       return recorded(scheduledBackupRequested(view.state, requestOf(spec, now), next), {
-        summary: `ask for the ${spec.method} backup of schedule ${spec.name}`,
-        message: `schedule ${spec.name} asks for a ${spec.method} backup: ${wordsOf(due, since)}`,
+        summary: `request a ${spec.method} backup for schedule ${spec.name}`,
+        message: `schedule ${spec.name} requested a ${spec.method} backup: ${wordsOf(due, since)}`,
       });
     },
   }),
   rule<DueSchedule>({
     id: 'schedule-waits',
     section: 'backup',
-    about: 'A schedule is due, and no server can take its backup now.',
+    about: 'A scheduled backup is due, but no server is available to take it.',
     when: (view) => (view.state.backup === null ? (dueIn(view)[0] ?? null) : null),
     because: ({ spec, since }, view) =>
-      `schedule ${spec.name} is due since ${since} and waits for ${awaitedIn(view, spec)}`,
+      `schedule ${spec.name} has been due since ${since} and is waiting for ${awaitedIn(view, spec)}`,
   }),
 ];
 
@@ -120,10 +121,10 @@ const requestOf = (
 
 const describe = (schedules: Schedules): string =>
   Object.entries(schedules)
-    .map(([name, { nextDueAt }]) => `${name}, next at ${nextDueAt ?? 'no time'}`)
-    .join('; ') || 'none is followed';
+    .map(([name, { nextDueAt }]) => `${name}, next run ${nextDueAt ?? 'not scheduled'}`)
+    .join('; ') || 'no schedule is active';
 
 const wordsOf = ({ at, count }: Due, since: string): string =>
   count === 1
-    ? `it was due at ${at}`
-    : `it was due at ${at}, and ${count - 1} ${count === 2 ? 'time' : 'times'} since ${since}, when none could be taken`;
+    ? `due at ${at}`
+    : `due at ${at}, with ${count - 1} missed ${count === 2 ? 'run' : 'runs'} since ${since}`;

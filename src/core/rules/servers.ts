@@ -21,7 +21,8 @@ export const serverRules: readonly Rule[] = [
   rule<VolumeTag>({
     id: 'record-volume',
     section: 'servers',
-    about: 'A server’s volume has been filled: from now on this volume is expected there.',
+    about:
+      'Records the ID of a newly populated data volume, so that a missing or replaced volume can be detected.',
     when: (view) => {
       if (!isInitialised(view) || isShared(view)) return null;
       const server = view.servers.find(
@@ -32,17 +33,18 @@ export const serverRules: readonly Rule[] = [
       );
       return server === undefined ? null : tagOf(server);
     },
-    because: ({ server, volumeId }) => `the volume of ${server} is complete (${volumeId})`,
+    because: ({ server, volumeId }) => `the data volume of ${server} is ready (${volumeId})`,
     steps: (tag, view) =>
       recorded(volumeRecorded(view.state, tag), {
-        summary: `record the volume of ${tag.server}`,
-        message: `the data volume of ${tag.server} is complete`,
+        summary: `register the data volume of ${tag.server}`,
+        message: `the data volume of ${tag.server} is ready`,
       }),
   }),
   rule<{ server: ServerView; because: string }>({
     id: 'volume-refused',
     section: 'servers',
-    about: 'A server’s volume is empty, foreign or another one than expected: it is not touched.',
+    about:
+      "A server's data volume is unexpectedly empty, contains unknown files or has been replaced. The volume is left unchanged.",
     when: (view) => {
       if (!isInitialised(view)) return null;
       for (const server of view.servers) {
@@ -58,7 +60,8 @@ export const serverRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'primary-silent',
     section: 'servers',
-    about: 'The primary does not accept writes. It is brought back; nobody else is promoted.',
+    about:
+      'The primary is not accepting writes. The operator waits for it to recover; this rule promotes no standby.',
     when: ({ primary, state }) =>
       primary?.asPrimary === null &&
       state.change === null &&
@@ -79,7 +82,8 @@ export const serverRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'standby-not-streaming',
     section: 'servers',
-    about: 'A standby is being cloned, starts, is silent, or does not stream from the primary.',
+    about:
+      'A standby is being cloned, is starting, is not reporting, or is not streaming from the primary.',
     when: (view) => {
       if (!isInitialised(view) || isRestoring(view.state)) return null;
       const isDisturbed = (server: ServerView): boolean =>
@@ -94,8 +98,7 @@ export const serverRules: readonly Rule[] = [
   rule<readonly string[]>({
     id: 'upstream-passed-over',
     section: 'servers',
-    about:
-      'A standby follows another server than its declared upstream, until that one can pass WAL on to it.',
+    about: 'A standby streams from a different server until its declared upstream can relay WAL.',
     when: (view) => {
       if (view.state.change !== null || isRestoring(view.state)) return null;
       const found = view.servers.flatMap((server) => {
@@ -103,7 +106,7 @@ export const serverRules: readonly Rule[] = [
         return followed === undefined || because === undefined
           ? []
           : [
-              `${server.name} follows ${followed} instead of ${server.spec.upstream ?? ''}: ${because}`,
+              `${server.name} is replicating from ${followed} instead of ${server.spec.upstream ?? ''}: ${because}`,
             ];
       });
       return found.length === 0 ? null : found;
@@ -113,11 +116,10 @@ export const serverRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'volume-full',
     section: 'servers',
-    about:
-      'There is no disk space left on a data volume: PostgreSQL goes on, and refuses to write.',
+    about: 'A data volume is full. PostgreSQL keeps running but rejects writes.',
     when: (view) => view.servers.find(isFull) ?? null,
     because: (server, view) =>
-      `the data volume ${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'} is full (${formatSize(freeBytes(server) ?? 0)} left): free disk space there`,
+      `the data volume ${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'} is full (${formatSize(freeBytes(server) ?? 0)} left); free up disk space on the volume`,
     condition: notReady('DataVolumeFull'),
   }),
 ];
@@ -131,6 +133,6 @@ function standbyTrouble(server: ServerView, view: View): string {
   if (isShared(view)) return whyNotReady(server, view) ?? `${server.name} is ready`;
   if (server.asStandby === null) return `${server.name} is ${report.postgres.state}`;
   return isDelayed(server.spec)
-    ? `${server.name} should have replayed by now what ${primary} has archived, and is at ${server.asStandby.replayedLsn}`
-    : `${server.name} runs, but does not stream from ${followedBy(view, server).server} yet`;
+    ? `${server.name} has fallen behind in replaying the WAL archived by ${primary} (replay LSN ${server.asStandby.replayedLsn})`
+    : `${server.name} is running but is not streaming from ${followedBy(view, server).server} yet`;
 }

@@ -8,14 +8,14 @@ export const sharedStorageRules: readonly Rule[] = [
     id: 'shared-data-taken',
     section: 'switchover',
     about:
-      'On shared storage: the new primary has copied the data into its own folder. From now on the data is there, and it may accept writes.',
+      'Records that the new primary has copied the data into its own directory on shared storage, which allows it to accept writes.',
     when: (view) => (hasTaken(view) ? view.state.primary : null),
     because: (primary, { state }) =>
-      `${primary} has copied the data from the folder of ${holderOf(state) ?? ''}`,
+      `${primary} has copied the data directory of ${holderOf(state) ?? ''}`,
     steps: (primary, { state }) =>
       recorded(sharedDataMoved(state, primary, fillingId(state, primary)), {
-        summary: `start ${primary} on its copy`,
-        message: `the data is in the folder of ${primary} now`,
+        summary: `start ${primary} with its copy of the data`,
+        message: `${primary} now holds the current data on the shared storage`,
       }),
   }),
 ];

@@ -48,13 +48,13 @@ function stopFailure(found: InFlight, view: View): string | null {
   const stopped = stopAnswer(from, found.change);
   const seconds = view.spec.switchover.timeoutMs / 1000;
   if (stopped !== null && endOfWal(found) === null) {
-    return `${found.change.from} did not stop in order (${stopped.control?.clusterState ?? 'no data directory'})`;
+    return `${found.change.from} did not shut down cleanly (${stopped.control?.clusterState ?? 'no data directory'})`;
   }
-  if (isLateByNow(found)) return `${found.change.to} is delayed on purpose by now`;
+  if (isLateByNow(found)) return `${found.change.to} has become a delayed standby`;
   if (phaseAgeMs <= view.spec.switchover.timeoutMs) return null;
   if (endOfWal(found) === null) return `${found.change.from} did not stop within ${seconds} s`;
   return to?.asStandby == null
-    ? `${found.change.to} is not running as a standby any more`
+    ? `${found.change.to} is no longer running as a standby`
     : `${found.change.to} did not catch up within ${seconds} s`;
 }
 
@@ -63,7 +63,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-promote',
     section: 'switchover',
     about:
-      'The old primary has stopped in order and the target has replayed exactly to the end of its WAL: a new term begins.',
+      'Promotes the target and starts a new term once the old primary has shut down cleanly and the target has replayed all of its WAL.',
     when: (view) => {
       const found = inFlight(view, 'stopping');
       const lsn = found === null ? null : endOfWal(found);
@@ -71,28 +71,28 @@ export const switchoverRules: readonly Rule[] = [
       return hasAll(found.to, lsn, view) ? { ...found, lsn } : null;
     },
     because: ({ change, lsn }) =>
-      `${change.from} has stopped at ${lsn} and ${change.to} has replayed it`,
+      `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,
     steps: ({ change, lsn }, view) =>
       recorded(newPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''), {
         summary: `promote ${change.to}`,
-        message: `${change.from} stopped at ${lsn}; ${change.to} has all of it and is promoted`,
+        message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,
       }),
   }),
   rule<InFlight & { why: string }>({
     id: 'switchover-undo',
     section: 'switchover',
     about:
-      'The target has not caught up in time, or is delayed on purpose by now, or the old primary did not stop in order: the old primary starts again.',
+      'Aborts the switchover and restarts the old primary if its shutdown was not clean, or if the target did not catch up in time or has become a delayed standby.',
     when: (view) => {
       const found = inFlight(view, 'stopping');
       const why = found === null ? null : stopFailure(found, view);
       return found !== null && why !== null ? { ...found, why } : null;
     },
-    because: ({ change, why }) => `${why}: ${change.from} goes on as primary`,
+    because: ({ change, why }) => `${why}; ${change.from} remains the primary`,
     steps: ({ change, why }, view) =>
       recorded(giveUpSwitchover(view.state, change, { because: why, at: view.situation.now }), {
         summary: `start ${change.from} again as primary`,
-        message: `switchover to ${change.to} given up: ${why}; ${change.from} goes on as primary`,
+        message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
       }),
   }),
   rule<InFlight>({
@@ -111,51 +111,52 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-give-up',
     section: 'switchover',
     about:
-      'Before anything was stopped, the target turned out unfit or stayed behind, or the CHECKPOINT took too long.',
+      'Aborts the switchover before the primary is stopped if the target becomes ineligible or keeps lagging, or if the CHECKPOINT times out.',
     when: (view) => {
       const found = inFlight(view, 'checkpointing');
       if (found === null) return null;
       const why = obstacleBeforeStop(found, view);
       return why === null ? null : { ...found, why };
     },
-    because: ({ why }) => `${why}: nothing was stopped`,
+    because: ({ why }) => `${why}; the primary was not stopped`,
     steps: ({ change, why }, view) =>
       recorded(giveUpSwitchover(view.state, change, { because: why, at: view.situation.now }), {
-        summary: `leave ${change.from} as it is`,
-        message: `switchover to ${change.to} given up: ${why}; nothing was stopped`,
+        summary: `abort the switchover and keep ${change.from} as primary`,
+        message: `switchover to ${change.to} aborted: ${why}; the primary was not stopped`,
       }),
   }),
   rule<InFlight>({
     id: 'switchover-stop',
     section: 'switchover',
-    about: 'The CHECKPOINT is done and the target is close behind: the old primary is stopped.',
+    about:
+      'Stops the old primary once the CHECKPOINT has completed and the target has nearly caught up.',
     when: (view) => {
       const found = inFlight(view, 'checkpointing');
       if (found?.from?.report?.checkpointedFor !== found?.change.id) return null;
       return found !== null && (isShared(view) || isClose(found)) ? found : null;
     },
     because: ({ change }) =>
-      `${change.from} has done its CHECKPOINT and ${change.to} is close behind`,
+      `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
     steps: ({ change }, view) =>
       recorded(stopOldPrimary(view.state, change), {
-        summary: `stop PostgreSQL on ${change.from}; writes pause here`,
-        message: `stopping ${change.from}, so that ${change.to} can take over${withoutSlots(view, change.to)}`,
+        summary: `stop PostgreSQL on ${change.from}; write downtime starts`,
+        message: `stopping ${change.from} so that ${change.to} can take over${withoutSlots(view, change.to)}`,
       }),
   }),
   rule<InFlight>({
     id: 'switchover-await-checkpoint',
     section: 'switchover',
     about:
-      'The old primary does a CHECKPOINT while it still accepts writes, so that its stop is short.',
+      'The old primary runs a CHECKPOINT while it still accepts writes, to shorten its shutdown.',
     when: (view) => inFlight(view, 'checkpointing'),
     because: ({ change, from }, view) => {
       if (from?.report?.checkpointedFor === change.id) {
-        return `${change.to} has to come closer to ${change.from}`;
+        return `waiting for ${change.to} to catch up with ${change.from}`;
       }
       const slots = copiesAwaited(view);
       return slots.length === 0
-        ? `${change.from} is doing a CHECKPOINT`
-        : `${change.to} is getting a copy of the logical replication slot ${slots.join(', ')}`;
+        ? `${change.from} is running a CHECKPOINT`
+        : `waiting for logical replication slots to be synchronized to ${change.to}: ${slots.join(', ')}`;
     },
     condition: { type: 'PrimaryAsDeclared', reason: 'SwitchoverUnderWay' },
     blocks: true,
@@ -170,11 +171,11 @@ function obstacleBeforeStop(found: InFlight, view: View): string | null {
   const { change, from, to, phaseAgeMs } = found;
   if (phaseAgeMs > CHECKPOINT_TIMEOUT_MS) {
     return from?.report?.checkpointedFor === change.id
-      ? `${change.to} has not come close enough to ${change.from} in five minutes`
+      ? `${change.to} did not catch up with ${change.from} within five minutes`
       : 'the CHECKPOINT took more than five minutes';
   }
   if (phaseAgeMs <= view.spec.switchover.timeoutMs || !isIntroduced(view)) return null;
-  if (to === null) return 'the target is not in the spec any more';
+  if (to === null) return 'the target is no longer in the spec';
   return switchoverObstacle(view, to)?.because ?? null;
 }
 

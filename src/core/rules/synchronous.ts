@@ -65,49 +65,54 @@ export const synchronousRules: readonly Rule[] = [
     id: 'sync-change',
     section: 'synchronous',
     about:
-      'Commits are to wait for other standbys than before. The record has it first, with a guarantee that holds on the way.',
+      'Starts changing the synchronous standbys. The state record is updated first, with a durability guarantee that holds throughout the change.',
     when: (view) => nextOf(view, 'change'),
     because: ({ wanted }, { state }) =>
-      `a commit waits for ${describeSet(state.sync.wanted)}, and is to wait for ${describeSet(wanted)}`,
+      `the synchronous standbys need to change from ${describeSet(state.sync.wanted)} to ${describeSet(wanted)}`,
     steps: (next, view) =>
       recorded(syncChanged(view.state, next), {
-        summary: `let commits wait for ${describeSet(next.wanted)}`,
-        message: `commits are to wait for ${describeSet(next.wanted)}, before for ${describeSet(view.state.sync.wanted)}`,
+        summary:
+          next.wanted === null
+            ? 'disable synchronous replication'
+            : `replicate synchronously to ${describeSet(next.wanted)}`,
+        message: `changing the synchronous standbys from ${describeSet(view.state.sync.wanted)} to ${describeSet(next.wanted)}`,
       }),
   }),
   rule<SyncState>({
     id: 'sync-barrier',
     section: 'synchronous',
     about:
-      'The new set is in force: it is guaranteed as soon as it has everything that was written until now.',
+      "Records the primary's WAL position once the new synchronous standbys are in effect. They must reach this position before failover can rely on them.",
     when: (view) => nextOf(view, 'barrier'),
     because: ({ wanted, barrier }) =>
-      `a commit waits for ${describeSet(wanted)} now; what came before ends at ${barrier ?? ''}`,
+      `commits after LSN ${barrier ?? ''} are replicated synchronously to ${describeSet(wanted)}`,
     // No event is recorded, because this step is brief and the next event reports the outcome.
     steps: (next, view) => [
       {
         kind: 'record',
         next: syncChanged(view.state, next),
-        summary: `note that commits wait for ${describeSet(next.wanted)} from ${next.barrier ?? ''} on`,
+        summary: `wait for ${describeSet(next.wanted)} to receive WAL up to ${next.barrier ?? ''}`,
       },
     ],
   }),
   rule<SyncState>({
     id: 'sync-guarantee',
     section: 'synchronous',
-    about: 'The new set has everything: from now on a failover may rely on it.',
+    about:
+      'Records that the new synchronous standbys have every acknowledged commit, so that failover can rely on them.',
     when: (view) => nextOf(view, 'guarantee'),
     because: ({ wanted }) => `every acknowledged commit is on ${describeSet(wanted)}`,
     steps: (next, view) =>
       recorded(syncChanged(view.state, next), {
-        summary: `guarantee that every commit is on ${describeSet(next.wanted)}`,
+        summary: `record that every acknowledged commit is on ${describeSet(next.wanted)}`,
         message: `every acknowledged commit is on ${describeSet(next.wanted)}`,
       }),
   }),
   rule<readonly string[]>({
     id: 'sync-standby-missing',
     section: 'synchronous',
-    about: 'Fewer standbys stream than a commit waits for: writes wait until one is back.',
+    about:
+      'Too few synchronous standbys are streaming. Commits are blocked until a standby reconnects.',
     when: (view) => {
       const { wanted } = view.state.sync;
       const report = reportOf(view);
@@ -116,13 +121,14 @@ export const synchronousRules: readonly Rule[] = [
       return wanted.names.length - absent.length < wanted.number ? absent : null;
     },
     because: (absent, { state }) =>
-      `writes wait: ${describeSet(state.sync.wanted)} must have each commit, and ${absent.join(' and ')} ${absent.length === 1 ? 'does' : 'do'} not stream`,
+      `writes are blocked: each commit must reach ${describeSet(state.sync.wanted)}, but ${absent.join(' and ')} ${absent.length === 1 ? 'is' : 'are'} not streaming`,
     condition: notSynchronous('SyncStandbyMissing'),
   }),
   rule<string>({
     id: 'sync-changing',
     section: 'synchronous',
-    about: 'The set is being changed: PostgreSQL is reloading, or standbys are catching up.',
+    about:
+      'The synchronous standbys are being changed. PostgreSQL is reloading its configuration, or standbys are catching up.',
     when: (view) => {
       const { wanted, guaranteed } = view.state.sync;
       if (isSameSet(wanted, guaranteed)) return null;
@@ -130,8 +136,9 @@ export const synchronousRules: readonly Rule[] = [
       const until =
         step?.kind === 'await-flush'
           ? `as soon as ${step.behind.join(' or ')} has caught up`
-          : `when ${view.state.primary ?? 'the primary'} has confirmed that they wait for it`;
-      const meanwhile = guaranteed === null ? '; until then a failover needs a person' : '';
+          : `once ${view.state.primary ?? 'the primary'} has applied the new synchronous_standby_names`;
+      const meanwhile =
+        guaranteed === null ? '; until then, failover requires manual intervention' : '';
       return `every commit will be on ${describeSet(wanted)} ${until}${meanwhile}`;
     },
     because: (sentence) => sentence,
@@ -141,13 +148,13 @@ export const synchronousRules: readonly Rule[] = [
     id: 'sync-reduced',
     section: 'synchronous',
     about:
-      'Fewer standbys stream than declared, and durability is only preferred: commits wait for those, or for none.',
+      'Too few standbys are streaming and durability is `preferred`, so commits wait only for the available standbys, if any.',
     when: ({ state, spec }) => {
       const number = spec.replication.synchronous?.number ?? 0;
       return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
     },
     because: (number, { state }) =>
-      `a commit waits for ${describeSet(state.sync.wanted)}, ${number} ${number === 1 ? 'is' : 'are'} declared: a failover may lose what is acknowledged until so many stream`,
+      `commits wait for ${describeSet(state.sync.wanted)}, but the spec requires ${number} synchronous ${number === 1 ? 'standby' : 'standbys'}; a failover may lose acknowledged commits until enough standbys are streaming`,
     condition: notSynchronous('SyncReduced'),
   }),
 ];

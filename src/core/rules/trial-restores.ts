@@ -31,7 +31,7 @@ export const trialRules: readonly Rule[] = [
   rule<TrialResult>({
     id: 'rehearsal-end',
     section: 'backup',
-    about: 'A restore test has ended, or a preview was never ready or has been kept long enough.',
+    about: 'Records the result when a restore drill finishes, or when a preview fails or expires.',
     when: (view) => {
       const begun = view.state.rehearsal?.begun ?? null;
       const outcome = begun === null ? null : outcomeOf(view, begun);
@@ -43,7 +43,7 @@ export const trialRules: readonly Rule[] = [
     because: (result, { state }) => wordsOf(result, state.rehearsal),
     steps: (result, view) =>
       recorded(trialEnded(view.state, result), {
-        summary: `note how ${describeTask(view.state.rehearsal)} ended`,
+        summary: `record the result of ${describeTask(view.state.rehearsal)}`,
         message: wordsOf(result, view.state.rehearsal),
       }),
   }),
@@ -51,7 +51,7 @@ export const trialRules: readonly Rule[] = [
     id: 'rehearsal-again',
     section: 'backup',
     about:
-      'The server with the copy was needed for more important things: another one begins anew.',
+      'Retries a restore drill or preview that was aborted because its server was needed for higher-priority work.',
     when: (view) => {
       const { rehearsal } = view.state;
       const begun = rehearsal?.begun ?? null;
@@ -60,14 +60,14 @@ export const trialRules: readonly Rule[] = [
     because: (task, view) => givenUp(task, view),
     steps: (task, view) =>
       recorded(trialRequested(view.state, task.request), {
-        summary: `begin ${describeTrial(task.request)} anew`,
+        summary: `retry ${describeTrial(task.request)}`,
         message: givenUp(task, view),
       }),
   }),
   rule<Choice>({
     id: 'rehearsal-begin',
     section: 'backup',
-    about: 'A restore on a copy was asked for: a standby makes it if there is one.',
+    about: 'Starts a requested restore drill or preview, preferably on a standby.',
     when: (view) => {
       const { rehearsal, change, restore } = view.state;
       if (rehearsal === null || rehearsal.begun !== null) return null;
@@ -80,30 +80,31 @@ export const trialRules: readonly Rule[] = [
       if (server === null || (isRemote && !knowsRemote(server))) return null;
       return { server, order: orderFor(view, rehearsal) };
     },
-    because: ({ server, order }) => `${server.name} can make ${describeTrial(order)}`,
+    because: ({ server, order }) => `${server.name} can run ${describeTrial(order)}`,
     steps: ({ server: { name: server }, order }, view) =>
       recorded(trialBegun(view.state, { server, order, at: view.situation.now }), {
-        summary: `make ${describeTrial(order)} on ${server}`,
-        message: `${server} makes ${describeTrial(order)}, asked for by ${view.state.rehearsal?.request.by ?? ''}`,
+        summary: `start ${describeTrial(order)} on ${server}`,
+        message: `${server} started ${describeTrial(order)}, requested by ${view.state.rehearsal?.request.by ?? ''}`,
       }),
   }),
   rule<TrialTask>({
     id: 'rehearsal-waits',
     section: 'backup',
-    about: 'A restore on a copy is under way, is kept to be looked at, or waits for a server.',
+    about:
+      'A restore drill or preview is running or waiting for a server, or a preview is open for inspection.',
     when: ({ state }) => state.rehearsal,
     because: ({ begun, request }, view) =>
       begun === null
-        ? `${describeTrial(request)} waits for ${request.server ?? 'a server that runs'}`
+        ? `${describeTrial(request)} is waiting for ${request.server ?? 'a running server'}`
         : `${describeTrial(request)} on ${begun.server}: ${wordsFrom(view)}`,
   }),
   rule<TrialResult>({
     id: 'drill-failed',
     section: 'backup',
-    about: 'The last restore test did not bring the data back.',
+    about: 'The last restore drill failed.',
     when: ({ state: { lastDrill } }) => (lastDrill?.problem == null ? null : lastDrill),
     because: ({ server, at, problem, isRemote }) =>
-      `the last restore test${isRemote === true ? ' from off site' : ''}, on ${server} at ${at}, has failed: ${problem?.message ?? ''}`,
+      `the last ${isRemote === true ? 'off-site ' : ''}restore drill failed on ${server} at ${at}: ${problem?.message ?? ''}`,
     condition: ({ problem }) => ({
       type: 'RestoreDrill',
       reason: problem?.reason ?? 'DrillFailed',
@@ -138,7 +139,7 @@ function outcomeOf(view: View, begun: Begun): TrialOutcome | null {
   const { server, order } = begun;
   const nothing = { backup: null, restoredTo: null, durations: NO_TIME };
   if (!view.servers.some(({ name }) => name === server)) {
-    const message = `the server ${server} is not in the spec any more`;
+    const message = `server ${server} is no longer in the spec`;
     return { ...nothing, problem: { reason: 'ServerGone', message } };
   }
   const work = workOf(view, begun);
@@ -165,7 +166,7 @@ function workOf({ servers }: View, { server, order }: Begun): TrialWork | null {
 
 function wordsFrom(view: View): string {
   const begun = view.state.rehearsal?.begun ?? null;
-  return (begun === null ? null : workOf(view, begun))?.words ?? 'it has not begun yet';
+  return (begun === null ? null : workOf(view, begun))?.words ?? 'not started yet';
 }
 
 /** Each attempt gets a new id, so that reports about an earlier attempt are not applied to it. */
@@ -178,15 +179,15 @@ function orderFor(view: View, { request }: TrialTask): TrialOrder {
 }
 
 const givenUp = ({ request, begun }: TrialTask, view: View): string =>
-  `${describeTrial(request)} on ${begun?.server ?? ''} was given up: ${wordsFrom(view)}`;
+  `${describeTrial(request)} on ${begun?.server ?? ''} was aborted: ${wordsFrom(view)}`;
 
 const describeTask = (task: TrialTask | null): string =>
-  task === null ? 'a restore on a copy' : describeTrial(task.request);
+  task === null ? 'a restore drill or preview' : describeTrial(task.request);
 
 function wordsOf(result: TrialResult, task: TrialTask | null): string {
   const { server, problem } = result;
   const what = `${describeTask(task)} on ${server}`;
-  if (problem !== null) return `${what} has failed: ${problem.message}`;
-  if (task?.request.kind === 'preview') return `${what} is over`;
-  return `${what} has brought the data back ${outcomeText(result)}`;
+  if (problem !== null) return `${what} failed: ${problem.message}`;
+  if (task?.request.kind === 'preview') return `${what} has ended`;
+  return `${what} restored the data ${outcomeText(result)}`;
 }

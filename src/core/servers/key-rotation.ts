@@ -10,34 +10,34 @@ export const isToBeUsed = ({ state, situation: { fingerprints } }: View): boolea
 /** Why the servers' services are not all up to date; null if they are. */
 export function missingAnywhere(view: View): string | null {
   const { servers, swarm, state } = view;
-  if (swarm === null) return 'Swarm has not been seen yet';
+  if (swarm === null) return 'the state of the Swarm is not yet known';
   if (state.systemIdentifier === null) return 'the cluster has no data yet';
   const late = servers.find(
     (server) => server.service === null || isDrifted(server, view) || isBeingReplaced(server, view),
   );
-  return late === undefined ? null : `${late.name} is still to be updated`;
+  return late === undefined ? null : `${late.name} has not been updated yet`;
 }
 
 /** Why the next keys cannot be used yet; null if they can or no switch is pending. */
 export function keyObstacle(view: View): string | null {
   if (!isToBeUsed(view)) return null;
   const { spec, state, primary, servers } = view;
-  if (state.paused !== null) return `it is paused: pgswarm resume ${spec.cluster}`;
+  if (state.paused !== null) return `the cluster is paused; run: pgswarm resume ${spec.cluster}`;
   const missing = missingAnywhere(view);
   if (missing !== null) return missing;
   const old = servers.find(
     ({ report }) => (report?.protocol ?? PROTOCOL_OF_KEYS) < PROTOCOL_OF_KEYS,
   );
   if (old !== undefined) {
-    return `${old.name} runs an earlier version: pgswarm upgrade ${spec.cluster}`;
+    return `${old.name} runs an earlier version; run: pgswarm upgrade ${spec.cluster}`;
   }
   const [role] = Object.entries(state.logins ?? {}).find(([, each]) => each.isOverlapping) ?? [];
   if (role !== undefined) {
-    return `two passwords of ${role} work: pgswarm password ${spec.cluster} ${role} --finish`;
+    return `a password rotation for ${role} is in progress; run: pgswarm password ${spec.cluster} ${role} --finish`;
   }
-  if (primary?.asPrimary == null || state.change !== null) return 'no primary accepts writes';
+  if (primary?.asPrimary == null || state.change !== null) return 'no primary is accepting writes';
   const { isPasswordChanged, declared } = primary.report ?? {};
   return isPasswordChanged === undefined || declared?.isDone === false
-    ? `${primary.name} has not looked at its roles yet`
+    ? `${primary.name} has not checked its database roles yet`
     : null;
 }

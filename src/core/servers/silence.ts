@@ -6,15 +6,16 @@ import { isIntroduced, type ServerView, type View } from '../situation';
 /** A clause that names the unresponsive server and gives its status in Swarm. */
 export function silenceOf(server: ServerView, view: View): string {
   const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
-  if (server.taskError !== null) return `${server.name}${where} does not run: ${adviceFor(server)}`;
+  if (server.taskError !== null)
+    return `${server.name}${where} is not running: ${adviceFor(server)}`;
   const age =
     server.lastSeenMs === null
       ? ''
       : ` for ${String(Math.round((view.nowMs - server.lastSeenMs) / 1000))} s`;
-  const task = server.task === null ? '' : ` (its task is ${server.task.state})`;
+  const task = server.task === null ? '' : ` (Swarm task state: ${server.task.state})`;
   return isIntroduced(view) || server.lastSeenMs !== null
     ? `${server.name}${where} has not reported${age}${task}`
-    : `${server.name}${where} has not been heard yet${task}`;
+    : `${server.name}${where} has not reported yet${task}`;
 }
 
 const IMAGE_MISSING = /no such image|not found: manifest|pull access denied/i;
@@ -27,8 +28,8 @@ export const lacksImage = ({ taskError }: ServerView): boolean =>
 function waysToImage({ service, nodeName }: ServerView): string {
   const image = withoutDigest(imageOf(service ?? undefined) ?? '');
   const load = `pgswarm image load ${image}`;
-  if (isLocal(image)) return `bring it to ${nodeName ?? 'the node'}: ${load}`;
-  return `if its registry is private: ${loginFor(image)}, then pgswarm install; without a registry: ${load}`;
+  if (isLocal(image)) return `to copy the image to ${nodeName ?? 'the node'}, run: ${load}`;
+  return `for a private registry, run ${loginFor(image)}, then pgswarm install; without a registry, run ${load}`;
 }
 
 /** Hints for common Docker errors. */
@@ -37,10 +38,10 @@ const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
   [
     /address already in use|port is already allocated|host-mode port already in use/i,
     (s) =>
-      `port ${String(s.spec.port)} is taken on ${s.nodeName ?? 'the node'}: free it, or give the server another port`,
+      `port ${String(s.spec.port)} is already in use on ${s.nodeName ?? 'the node'}; free the port or assign a different port to the server`,
   ],
-  [/no space left/i, (s) => `free disk space on ${s.nodeName ?? 'the node'}`],
-  [/no suitable node/i, () => 'see docker node ls: the node must be ready and active'],
+  [/no space left/i, (s) => `free up disk space on ${s.nodeName ?? 'the node'}`],
+  [/no suitable node/i, () => 'check with docker node ls that the node is ready and active'],
 ];
 
 function adviceFor(server: ServerView): string {

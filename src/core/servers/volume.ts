@@ -16,16 +16,16 @@ export function volumeObstacle(server: ServerView, view: View): string | null {
   const isOutdated = isShared(view) && holderOf(view.state) !== server.name;
   if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
   const where = `${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
-  const recloning = `if its data is gone, let it be cloned again: pgswarm reclone ${view.spec.cluster} ${server.name}`;
+  const recloning = `reclone the server if its data is lost: pgswarm reclone ${view.spec.cluster} ${server.name}`;
   if (volume === null) return null;
   switch (volume.kind) {
     case 'unusable':
     case 'foreign':
-      return `the volume ${where} is refused: ${volume.detail}`;
+      return `could not use the volume ${where}: ${volume.detail}`;
     case 'empty':
       return known === undefined
         ? null
-        : `the volume ${where} is empty, but ${server.name}'s volume ${known.volumeId} was expected there; bring it back, or ${recloning}`;
+        : `the volume ${where} is empty, but should contain the data of ${server.name} (volume ID ${known.volumeId}); attach the original volume, or ${recloning}`;
     case 'tagged':
       return tagObstacle(
         volume.tag,
@@ -44,13 +44,13 @@ function tagObstacle(
 ): string | null {
   const { where, known } = expected;
   if (tag.cluster !== spec.cluster || tag.server !== server.name) {
-    return `the volume ${where} belongs to server ${tag.server} of cluster ${tag.cluster}; put the right volume back`;
+    return `the volume ${where} belongs to server ${tag.server} of cluster ${tag.cluster}; attach the correct volume`;
   }
   if (state.systemIdentifier !== null && tag.systemIdentifier !== state.systemIdentifier) {
-    return `the volume ${where} holds another database cluster (system identifier ${tag.systemIdentifier}, expected ${state.systemIdentifier}); put the right volume back`;
+    return `the volume ${where} contains a different database cluster (system identifier ${tag.systemIdentifier}, expected ${state.systemIdentifier}); attach the correct volume`;
   }
   if (known !== null && tag.volumeId !== known) {
-    return `the volume ${where} is ${tag.volumeId}, expected was ${known}; bring that back, or ${expected.recloning}`;
+    return `the volume ${where} has ID ${tag.volumeId}, expected ${known}; attach the original volume, or ${expected.recloning}`;
   }
   return null;
 }

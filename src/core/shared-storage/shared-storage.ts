@@ -36,16 +36,16 @@ export function hasTaken({ state, primary, spec }: View): boolean {
 /** Returns why a server cannot take over the data now, as a clause, or null if it can. */
 export function whyNotReady({ name, report, volume }: ServerView, view: View): string | null {
   const { state } = view;
-  if (report === null) return `${name} does not answer`;
+  if (report === null) return `${name} is not responding`;
   if (volume?.kind === 'unusable' || volume?.kind === 'foreign') {
-    return `the folder of ${name} cannot be used: ${volume.detail}`;
+    return `could not use the directory of ${name}: ${volume.detail}`;
   }
   const holder = holderOf(state);
   if (holder === name || holder === null) return null;
   const { shared } = report;
-  if (shared === undefined) return `${name} has not looked for the data yet`;
+  if (shared === undefined) return `${name} has not checked the shared storage yet`;
   if (shared.volumeId === state.volumes[holder]?.volumeId) return shared.problem ?? null;
-  return `${name} does not see the data of ${holder}: the shared storage is not mounted there, or it is another one`;
+  return `${name} cannot find the data of ${holder}: the shared storage is not mounted on its node, or different storage is mounted`;
 }
 
 /** Whether the server is reporting but has no PostgreSQL to run. */
@@ -60,7 +60,7 @@ export function whyTooLong({ name, report }: ServerView): string | null {
   const { canClone = true, bytes = 0 } = report?.shared ?? {};
   if (canClone || bytes <= COPY_BYTES_MAX) return null;
   const size = `${Math.round(bytes / 1024 ** 2)} MB`;
-  return `the file system of the shared storage cannot clone files, and ${name} would copy ${size} while nobody can write`;
+  return `the shared file system does not support file cloning, so writes would be unavailable while ${name} copies ${size}`;
 }
 
 /** The primary's task of copying the data, or null if its own directory already holds it. */

@@ -44,7 +44,7 @@ const LOG_DRIVER = 'log driver';
 /** The description that `differences` returns for an unwanted mount. */
 export const unwantedMount = (target: string): string => unwanted(`mount ${target}`);
 
-const unwanted = (path: string): string => `${path} not wanted`;
+const unwanted = (path: string): string => `${path} not in the spec`;
 
 interface Fact {
   readonly path: string;

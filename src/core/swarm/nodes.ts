@@ -17,7 +17,7 @@ export function resolveNode(selector: NodeSelector, nodes: readonly NodeSeen[]):
   const wanted = describeSelector(selector);
   if (node === undefined) {
     return {
-      problem: `No node of the Swarm has ${wanted}; it has ${describeNodes(nodes)}. ${REMEDY_NONE[kindOf(selector)]}`,
+      problem: `No Swarm node has ${wanted}. The Swarm has ${describeNodes(nodes)}. ${REMEDY_NONE[kindOf(selector)]}`,
     };
   }
   if (others.length > 0) {
@@ -32,15 +32,14 @@ type SelectorKind = 'hostname' | 'id' | 'labels';
 
 const REMEDY_NONE: Readonly<Record<SelectorKind, string>> = {
   hostname: 'Correct the name, or join that machine to the Swarm.',
-  id: 'Take the id from `docker node ls`.',
+  id: 'Use an ID listed by `docker node ls`.',
   labels: 'Label one node with `docker node update --label-add KEY=VALUE NODE`.',
 };
 
 const REMEDY_MANY: Readonly<Record<SelectorKind, string>> = {
-  hostname:
-    'Name the node by its id, or remove the entry that is not used any more (`docker node rm`).',
-  id: 'Give the whole id from `docker node ls --no-trunc`.',
-  labels: 'Take a label away from all but one, or name the node by its id.',
+  hostname: 'Select the node by its ID, or remove the obsolete node with `docker node rm`.',
+  id: 'Use the full ID listed by `docker node ls`.',
+  labels: 'Remove the label from all but one node, or select the node by its ID.',
 };
 
 function kindOf(selector: NodeSelector): SelectorKind {

@@ -11,7 +11,8 @@ export function restoreRequested(
   state: ClusterState,
   order: Omit<RestoreWish, 'id'>,
 ): ClusterState {
-  if (state.primary === null) throw new Error('a restore in place needs a primary');
+  if (state.primary === null)
+    throw new Error('could not request an in-place restore: the cluster has no primary');
   const before = state.restore ?? { server: state.primary, current: null };
   const wanted = { ...order, id: `r${state.changes + 1}` };
   const restore = { ...before, wanted, decision: null };
@@ -45,7 +46,7 @@ export function refuseRestore(
 
 export function beginRestore(state: ClusterState, order: RestoreWish, at: string): ClusterState {
   const { restore } = state;
-  if (restore === null) throw new Error('there is no restore to begin');
+  if (restore === null) throw new Error('could not start the restore: no restore was requested');
   // When another target is tried, PostgreSQL is already stopped, so keep the original stop time.
   const stoppedAt = restore.current === null ? { stoppedAt: at } : {};
   return { ...state, restore: { ...restore, wanted: null, current: order, ...stoppedAt } };
@@ -62,7 +63,7 @@ export function promoteRestored(
 ): ClusterState {
   const { restore } = state;
   if (restore?.current == null || restore.server !== state.primary) {
-    throw new Error('nothing was restored on the primary');
+    throw new Error('could not accept the restore: the primary has no restored data');
   }
   const { server } = restore;
   const change = changeOf(state, {

@@ -108,7 +108,8 @@ export function beginSwitchover(
     readonly at: string;
   } & Pick<RoleChange, 'reason' | 'cause'>,
 ): ClusterState {
-  if (state.primary === null) throw new Error('a switchover needs a primary');
+  if (state.primary === null)
+    throw new Error('could not start a switchover: the cluster has no primary');
   const { at: startedAt, ...rest } = request;
   const change = changeOf(state, {
     kind: 'switchover',
@@ -138,7 +139,8 @@ export function beginFailover(
     readonly at: string;
   } & Pick<RoleChange, 'reason' | 'cause' | 'harmless' | 'knownLsn'>,
 ): ClusterState {
-  if (state.primary === null) throw new Error('a failover needs a primary that is gone');
+  if (state.primary === null)
+    throw new Error('could not start a failover: the cluster has no recorded primary');
   const { at: startedAt, ...rest } = request;
   const isInterrupting = state.change?.phase === 'promoting';
   const change = changeOf(state, {
