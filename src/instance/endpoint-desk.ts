@@ -52,7 +52,7 @@ export class EndpointDesk implements EndpointsPort {
     if (known === this.#look().digest) await this.#change(signal);
     const { report, digest } = this.#look();
     if (report !== null) return { report, digest };
-    const message = 'This server has not been told of endpoints yet.';
+    const message = 'This server has not received the endpoint configuration yet.';
     throw new OperatingError('transient', 'NoEndpoint', message);
   }
 
@@ -76,7 +76,10 @@ export class EndpointDesk implements EndpointsPort {
       }
       if (this.#asked.size > 0) {
         const ms = Math.round(performance.now() - sinceMs);
-        this.#log.info('Endpoints hold their clients', { ms, isComplete: !this.#isOpen() });
+        this.#log.info('Paused client traffic at the endpoints', {
+          ms,
+          isComplete: !this.#isOpen(),
+        });
       }
       await stop();
     } finally {

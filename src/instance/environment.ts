@@ -56,7 +56,7 @@ const STOP_GRACE_MS = 60_000;
 const START_TIMEOUT_MS = 5 * 60_000;
 const REMOTE_LIST_MS = 5 * 60_000;
 const UNLOCKED =
-  'The data volume is not locked. Start the instance manager through the entrypoint of the image.';
+  "The data volume is not locked. Start the instance manager through the image's entrypoint.";
 
 const RUN_DIRECTORY = '/run/pgswarm';
 
@@ -70,7 +70,7 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): InstanceEnvironm
   const number = (name: string, fallback: number): number => {
     const value = Number(variables[name] ?? fallback);
     if (Number.isSafeInteger(value) && value > 0) return value;
-    const message = `${name} is not a positive whole number: ${variables[name] ?? ''}`;
+    const message = `${name} must be a positive integer, got "${variables[name] ?? ''}"`;
     throw new OperatingError('fatal', 'EnvironmentIncomplete', message);
   };
   const isLocked = variables['PGSWARM_LOCK_FD'] !== undefined;

@@ -39,24 +39,26 @@ export function judgeHealth({ report, task, heartAgeMs }: Health): Verdict {
   const shouldRun = task?.kind === 'primary' || task?.kind === 'standby';
   const { state } = report.postgres;
   if (!shouldRun || state === 'primary' || state === 'standby') return yes(`PostgreSQL: ${state}`);
-  return no(`PostgreSQL should run as ${task.kind} and is ${state}`);
+  return no(`PostgreSQL should be running as ${task.kind}, but its state is ${state}`);
 }
 
 /** Checks that the server both runs as primary and is assigned that role. */
 export function judgePrimary({ report, task }: Health): Verdict {
   if (report.postgres.state !== 'primary') return no(`PostgreSQL: ${report.postgres.state}`);
-  return task?.kind === 'primary' ? yes('primary') : no('not assigned to be primary');
+  return task?.kind === 'primary'
+    ? yes('primary')
+    : no('this server is not assigned the primary role');
 }
 
 /** Checks that the server is a streaming standby whose replay lag is at most `lagBytesMax`. */
 export function judgeReplica({ report }: Health, lagBytesMax: number | null): Verdict {
   const { postgres } = report;
   if (postgres.state !== 'standby') return no(`PostgreSQL: ${postgres.state}`);
-  if (!isStreaming(postgres)) return no('standby, but not streaming');
+  if (!isStreaming(postgres)) return no('the standby is not streaming');
   const { receivedLsn, replayedLsn } = postgres;
   const lagBytes = receivedLsn === null ? 0 : Number(lsnBytes(receivedLsn) - lsnBytes(replayedLsn));
   if (lagBytesMax === null || lagBytes <= lagBytesMax) return yes('streaming standby');
-  return no(`${lagBytes} bytes behind, more than ${lagBytesMax}`);
+  return no(`replay lag of ${lagBytes} bytes exceeds the limit of ${lagBytesMax}`);
 }
 
 /** Starts the HTTP server. The caller must close it. */
@@ -98,14 +100,14 @@ function answer(
     case '/replica': {
       const lag = query.get('lag');
       if (lag !== null && !LAG_BYTES_PATTERN.test(lag)) {
-        return { status: 400, body: { reason: 'lag is a number of bytes' } };
+        return { status: 400, body: { reason: 'the lag parameter must be a number of bytes' } };
       }
       return judged(judgeReplica(health, lag === null ? null : Number(lag)), health);
     }
     case '/status':
       return { status: 200, body: health.report };
     default: {
-      const reason = `there is /healthz, /primary, /replica, /status, ${METRICS_PATH}`;
+      const reason = `unknown path; available paths: /healthz, /primary, /replica, /status, ${METRICS_PATH}`;
       return { status: 404, body: { reason } };
     }
   }

@@ -54,9 +54,9 @@ const isRoutine = (field: string): boolean =>
 
 /** Actions that abort a restore drill or preview, so that it cannot delay them. */
 const RIVALS: Readonly<Partial<Record<Action['kind'], string>>> = {
-  promote: 'the server is to become primary',
-  stop: 'the server is to be stopped',
-  restart: 'the server is to be restarted',
+  promote: 'the server is being promoted',
+  stop: 'the server is being stopped',
+  restart: 'the server is being restarted',
 };
 
 export class Instance {
@@ -130,13 +130,15 @@ export class Instance {
       await postgres.inspect();
     } catch (error) {
       // The lifecycle machine retries the inspection and reports the problem.
-      this.#options.log.error('PostgreSQL’s end is not known', { error: messageOf(error) });
+      this.#options.log.error("Could not read PostgreSQL's control data and final LSN", {
+        error: messageOf(error),
+      });
       return;
     }
     const { report } = postgres;
     const words = report.state === 'stopped' ? report.control?.clusterState : undefined;
     if (words === undefined || words.startsWith('shut down') || !postgres.hasRun) return;
-    const message = 'had not been shut down: its container or its machine had ended';
+    const message = 'was not shut down cleanly: its container or node stopped unexpectedly';
     this.#state.interrupted('NotShutDown', message);
   }
 
@@ -149,7 +151,7 @@ export class Instance {
       this.#end();
       return;
     }
-    this.#options.log.info('Told to end while primary: asking to be relieved first');
+    this.#options.log.info('Requesting a switchover before shutting down the primary');
     this.#handover = setTimeout(() => this.#end(), HANDOVER_MAX_MS);
     this.#state.set({ isLeaving: true });
   }
@@ -166,10 +168,17 @@ export class Instance {
       task: assignment?.task.kind ?? null,
       rollCall: assignment?.rollCall ?? null,
     });
-    if (!answer.promised) log.warn('No promise given', { from: request.from, ...answer });
+    if (!answer.promised)
+      log.warn("Rejected a peer's request to extend its lease as primary", {
+        from: request.from,
+        ...answer,
+      });
     if (answer.promised) {
       const isFirst = this.#promisedUntilMs === null || this.#promisedUntilMs < performance.now();
-      if (isFirst) log.info('Promised the primary to wait', { from: request.from });
+      if (isFirst)
+        log.info("Extended the primary's lease; this standby cannot be promoted until it expires", {
+          from: request.from,
+        });
       this.#promisedUntilMs = promisedUntil(
         this.#promisedUntilMs,
         performance.now(),
@@ -196,7 +205,7 @@ export class Instance {
     const before = this.#state.values.assignment;
     const because = disobedience(assignment, before, identity);
     if (because !== null) {
-      log.warn('Assignment ignored', { because });
+      log.warn('Ignored an assignment from the operator', { because });
       return assignment.reportEveryMs;
     }
     if (isPremature(assignment, before, answer.leaseMs)) return assignment.reportEveryMs;
@@ -212,7 +221,7 @@ export class Instance {
       if (this.#isLookDue) this.#look();
       return reportEveryMs;
     }
-    log.info('Assignment', { term, leaderEpoch, task });
+    log.info('Received a new assignment', { term, leaderEpoch, task });
     if (this.#handover !== null && task.kind !== 'primary' && task.kind !== 'stop') this.#end();
     else if (this.#isAlive) this.#life.send({ type: 'ASSIGNED' });
     this.#changed();
@@ -360,15 +369,15 @@ export class Instance {
       ...('because' in action ? { because: action.because } : {}),
     };
     const durationMs = (): number => Math.round(performance.now() - beganAtMs);
-    log.info('Action begins', fields);
+    log.info('Action started', fields);
     const rival = RIVALS[action.kind];
     if (rival !== undefined) this.#giveWay(rival);
     try {
       await this.#parts.perform(action, signal);
-      log.info('Action done', { ...fields, durationMs: durationMs() });
+      log.info('Action completed', { ...fields, durationMs: durationMs() });
     } catch (error) {
       const isAborted = signal.aborted;
-      const message = isAborted ? 'Action broken off' : 'Action has not worked';
+      const message = isAborted ? 'Action aborted' : 'Action failed';
       log.log(isAborted ? 'info' : 'warn', message, {
         ...fields,
         durationMs: durationMs(),
@@ -384,7 +393,7 @@ export class Instance {
 
   async #stopForGood(): Promise<void> {
     const { stopGraceMs } = this.#options;
-    this.#giveWay('the instance manager is to end');
+    this.#giveWay('the instance manager is shutting down');
     await this.#parts.postgres.stop({
       fastMs: Math.max(stopGraceMs - ESCALATION_MS, FAST_MIN_MS),
       immediateMs: IMMEDIATE_MS,

@@ -131,7 +131,8 @@ export const lifecycleMachine = setup({
       invoke: {
         src: 'perform',
         input: ({ context }) => {
-          if (context.action === null) throw new Error('acting without an action');
+          if (context.action === null)
+            throw new Error('entered the "acting" state with no action selected');
           return { ports: context.ports, action: context.action, aborter: context.aborter };
         },
         onDone: { target: 'looking', actions: 'release' },
@@ -175,7 +176,7 @@ export const lifecycleMachine = setup({
  */
 class WithoutEffect extends OperatingError {
   constructor(action: Action) {
-    super('transient', 'WithoutEffect', `${action.kind} was done, but nothing has changed`);
+    super('transient', 'WithoutEffect', `action ${action.kind} completed but had no effect`);
   }
 }
 

@@ -106,7 +106,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   surroundings.remote.close();
   await surroundings.trials.close();
   peers.close();
-  log.info('Instance manager ended');
+  log.info('Instance manager stopped');
   return 0;
 }
 
@@ -191,7 +191,7 @@ function servePeers(
     log,
   });
   peerServer.on('error', ({ message }) => {
-    log.error('Peers cannot ask for promises', { port: peerPort, error: message });
+    log.error('Could not listen for requests from peers', { port: peerPort, error: message });
   });
   // Without the volume lock, another container may be running as this server, and would not be
   // bound by a promise made here.
@@ -208,7 +208,7 @@ async function untilEnded(
   { environment, supervisor, log }: Base,
 ): Promise<void> {
   const terminate = (signal: NodeJS.Signals): void => {
-    log.info('Told to end: stopping PostgreSQL', { signal });
+    log.info('Received a shutdown signal; stopping PostgreSQL', { signal });
     instance.terminate();
   };
   process.on('SIGTERM', terminate).on('SIGINT', terminate);
@@ -335,7 +335,10 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
       onEnd: onChange,
       onReady: onChange,
       onKill: () =>
-        state.interrupted('ManagerHung', 'was killed: its lease ended, and nobody had stopped it'),
+        state.interrupted(
+          'ManagerHung',
+          'was killed by the watchdog: the instance manager did not stop it before its lease expired',
+        ),
     }),
     perform: async (action, signal) =>
       await perform(

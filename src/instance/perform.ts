@@ -95,7 +95,7 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
     await postgres.reload({ isReported: false });
     state.set({ isReadyToChange: isAboutToChange });
     await summaries.stayAwake(isAboutToChange && !isPrimary).catch((error: unknown) => {
-      log.info('The WAL summarizer cannot be seen', { error: messageOf(error) });
+      log.info('Could not query the WAL summarizer', { error: messageOf(error) });
     });
   },
   stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
@@ -140,7 +140,10 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   },
   'drop-outdated-slots': async ({ log, postgres }, { slots }) => {
     await dropFormerSlots(postgres.connection, slots);
-    log.info('Dropped logical replication slots that are newer on the primary', { slots });
+    log.info(
+      'Dropped outdated logical replication slots that are superseded by slots on the primary',
+      { slots },
+    );
     await postgres.observe();
   },
   restart: async ({ postgres, state }, { requestId }) => {
@@ -224,14 +227,16 @@ async function checkpoint(
     if (isAboutToStop === true) {
       await connection.query(FILL_SEGMENT, { timeoutMs: FILL_MAX_MS }).catch((error: unknown) => {
         // Not fatal: the shutdown only takes slightly longer.
-        log.info('The WAL segment is not filled', { error: messageOf(error) });
+        log.info('Could not pad the current WAL segment before shutdown', {
+          error: messageOf(error),
+        });
       });
     }
     state.set({ checkpointedFor: changeId });
   } catch (error) {
     signal.throwIfAborted();
     throw explainFailure(error, {
-      attempted: `CHECKPOINT on ${environment.server}`,
+      attempted: `could not run CHECKPOINT on ${environment.server}`,
       otherwise: 'CheckpointFailed',
     });
   } finally {

@@ -60,7 +60,7 @@ export class ServerCertificate {
       this.#isOffered = true;
       return files;
     } catch (error) {
-      this.#log.warn('No certificate can be made: connections are not encrypted', {
+      this.#log.warn('Could not create a TLS certificate; connections will not be encrypted', {
         error: messageOf(error),
       });
       return null;
@@ -84,7 +84,9 @@ export class ServerCertificate {
       return files;
     } catch (error) {
       this.#problem = messageOf(error);
-      this.#log.error('The certificate of the spec cannot be used', { error: this.#problem });
+      this.#log.error('Could not load the TLS certificate specified in the cluster file', {
+        error: this.#problem,
+      });
       return null;
     }
   }
@@ -115,6 +117,6 @@ export class ServerCertificate {
     await reload();
     this.#writtenAtMs = performance.now();
     this.#loadedNames = names;
-    this.#log.info('The server has a new certificate', { names });
+    this.#log.info('Installed a new TLS certificate', { names });
   }
 }

@@ -9,7 +9,7 @@ const FILE = 'archive.json';
 export async function requireKnownFormat(archive: string): Promise<void> {
   const text = await readText(join(archive, FILE));
   if (text !== null) {
-    withoutVersion(JSON.parse(text) as object, `the archive ${archive} cannot be used`);
+    withoutVersion(JSON.parse(text) as object, `could not open archive ${archive}`);
   }
 }
 

@@ -66,7 +66,7 @@ export interface LocatedFile {
   readonly path: string;
 }
 
-const DISAPPEARED = 'it has disappeared';
+const DISAPPEARED = 'the file is missing';
 const WAL = 'wal';
 const INCOMING = 'incoming';
 const CORRUPT = 'corrupt';
@@ -98,7 +98,7 @@ export class ArchiveStore {
 
   /** Scans the archive. `put`, `get` and `remove` do this implicitly. */
   async open(): Promise<void> {
-    await this.#explaining('opening it', async () => await this.#opened());
+    await this.#explaining('could not scan the WAL files', async () => await this.#opened());
   }
 
   /**
@@ -110,7 +110,7 @@ export class ArchiveStore {
     return await this.#alone(name, async () => {
       const source = await openSource(path);
       try {
-        return await this.#explaining(`storing ${name}`, async () => {
+        return await this.#explaining(`could not store ${name}`, async () => {
           await this.#opened();
           return await this.#putOpened(file, source, path);
         });
@@ -125,7 +125,7 @@ export class ArchiveStore {
    * not archived. A corrupt file is quarantined and treated as missing.
    */
   async get(file: WalFile, destination: string): Promise<boolean> {
-    return await this.#explaining(`reading ${renderWalFile(file)}`, async () => {
+    return await this.#explaining(`could not read ${renderWalFile(file)}`, async () => {
       await this.#opened();
       for (const stored of this.#catalogue.find(file)) {
         if (await this.#expand(stored, destination)) return true;
@@ -142,7 +142,10 @@ export class ArchiveStore {
     const name = renderWalFile(stored.file);
     return await this.#alone(name, async () => {
       await this.open();
-      return await this.#explaining(`reading ${name}`, async () => await this.#verify(stored));
+      return await this.#explaining(
+        `could not read ${name}`,
+        async () => await this.#verify(stored),
+      );
     });
   }
 
@@ -192,7 +195,7 @@ export class ArchiveStore {
   async remove(file: WalFile): Promise<void> {
     const name = renderWalFile(file);
     await this.#alone(name, async () => {
-      await this.#explaining(`deleting ${name}`, async () => {
+      await this.#explaining(`could not delete ${name}`, async () => {
         await this.#opened();
         for (const stored of this.#catalogue.find(file)) {
           await rm(this.#pathOf(stored), { force: true });
@@ -203,7 +206,7 @@ export class ArchiveStore {
   }
 
   async space(): Promise<ArchiveSpace> {
-    return await this.#explaining('looking for its free space', async () => {
+    return await this.#explaining('could not determine the free disk space', async () => {
       const { blocks, bavail, bsize } = await statfs(this.directory);
       return { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
     });
@@ -440,7 +443,7 @@ const unreadable = (path: string, error: unknown): OperatingError =>
   new OperatingError(
     'transient',
     'WalFileUnreadable',
-    `archiving ${path}: it cannot be read (${errnoOf(error) ?? 'unknown'}). Look at the data volume and the kernel's log.`,
+    `could not archive ${path}: the file is unreadable (${errnoOf(error) ?? 'unknown error'}). Check the data volume and the kernel log.`,
     error,
   );
 
@@ -456,9 +459,9 @@ function conflict(
   return new OperatingError(
     'refused',
     'ArchiveConflict',
-    `archiving ${path}: its SHA-256 begins with ${hash}, but the archive ${archive} has other bytes under this name ` +
-      `(${names}). Two servers have written different WAL: find out which of them belongs to this cluster, ` +
-      'and move the stored file away if it is the wrong one. PostgreSQL keeps its own until then.',
+    `could not archive ${path} (SHA-256 prefix ${hash}): archive ${archive} already contains a file with this name but different contents ` +
+      `(${names}). Two servers have written conflicting WAL. Determine which server belongs to this cluster, ` +
+      'and move the archived file out of the archive if it came from the wrong server. PostgreSQL retains its copy until the conflict is resolved.',
   );
 }
 

@@ -112,7 +112,7 @@ const BRING_MAX_MS = 60_000;
 const STREAM_ALONE_MAX_MS = 3000;
 
 /** Reasons for not serving archived WAL to PostgreSQL. */
-type Withholding = 'it follows nobody' | 'it is being promoted' | 'its primary changes';
+type Withholding = 'detached' | 'promoting' | 'switchover';
 
 export class Archive implements WalBeside {
   readonly #options: ArchiveOptions;
@@ -213,7 +213,7 @@ export class Archive implements WalBeside {
         await parts.store.put(file, join(walDirectory, renderWalFile(file)));
       }
     })().catch((error: unknown) => {
-      log.warn('The last WAL is not archived', { error: messageOf(error) });
+      log.warn('Could not archive the remaining WAL at shutdown', { error: messageOf(error) });
     });
     await Promise.race([putAll, pause(FINISH_MAX_MS, undefined, { ref: false })]);
   }
@@ -245,8 +245,8 @@ export class Archive implements WalBeside {
    */
   streamAlone(): void {
     if (this.#streamsAlone !== null) return;
-    this.withhold(true, 'its primary changes');
-    const end = (): void => this.withhold(false, 'its primary changes');
+    this.withhold(true, 'switchover');
+    const end = (): void => this.withhold(false, 'switchover');
     this.#streamsAlone = setTimeout(end, STREAM_ALONE_MAX_MS).unref();
   }
 
@@ -255,7 +255,7 @@ export class Archive implements WalBeside {
     if (this.#streamsAlone === null) return;
     clearTimeout(this.#streamsAlone);
     this.#streamsAlone = null;
-    this.withhold(false, 'its primary changes');
+    this.withhold(false, 'switchover');
   }
 
   /** True while a role change is in progress and no hashing or compression may start. */
@@ -345,7 +345,9 @@ export class Archive implements WalBeside {
       await parts.store.open();
       await this.#histories.read(parts.store);
     })().catch((error: unknown) => {
-      this.#options.log.warn('The archive is not ready yet', { error: messageOf(error) });
+      this.#options.log.warn('Could not open the WAL archive before starting PostgreSQL', {
+        error: messageOf(error),
+      });
     });
     await Promise.race([prepared, pause(PREPARE_MAX_MS, undefined, { ref: false })]);
     for (const worker of this.#workers) worker.wake();
@@ -364,7 +366,7 @@ export class Archive implements WalBeside {
 
   /** Disables archive lookups during a promotion, which requests files that exist on no server. */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
-    this.withhold(true, 'it is being promoted');
+    this.withhold(true, 'promoting');
     try {
       await promote();
     } finally {
@@ -375,7 +377,7 @@ export class Archive implements WalBeside {
   }
 
   /** While any reason is set, PostgreSQL is told that the requested WAL does not exist. */
-  withhold(isWithheld: boolean, why: Withholding = 'it follows nobody'): void {
+  withhold(isWithheld: boolean, why: Withholding = 'detached'): void {
     const { socket, log } = this.#options;
     if (isWithheld) this.#withheld.add(why);
     else this.#withheld.delete(why);
@@ -390,7 +392,7 @@ export class Archive implements WalBeside {
 
   /** Archives a file that PostgreSQL does not pass to `archive_command`. */
   async put(file: WalFile, path: string): Promise<void> {
-    if (this.#parts === null) throw new Error('there is no archive yet');
+    if (this.#parts === null) throw new Error('the WAL archive has not been opened yet');
     await this.#parts.store.put(file, path);
   }
 
@@ -465,11 +467,11 @@ export class Archive implements WalBeside {
   /** Fetches a file from the local archive or from a peer. Returns false if no server has it. */
   async bring(file: WalFile, path: string): Promise<boolean> {
     const parts = this.#parts;
-    if (parts === null) throw new Error('there is no database yet');
+    if (parts === null) throw new Error('the WAL archive has not been opened yet');
     if (await parts.store.get(file, path)) return true;
     const answer = await this.#fetching(parts.database)(file, path, timeLimit(BRING_MAX_MS));
     if (answer !== 'unreachable') return answer === 'fetched';
-    const message = `${renderWalFile(file)} is not in the archive of this server, and a peer is silent: try again`;
+    const message = `could not fetch ${renderWalFile(file)}: the file is not in the local archive, and another server that may have it is unreachable. Try again later`;
     throw new OperatingError('transient', 'PeerSilent', message);
   }
 
@@ -478,7 +480,7 @@ export class Archive implements WalBeside {
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
   ): Promise<RecoverySource> {
     const parts = this.#parts;
-    if (parts === null) throw new Error('there is no database yet');
+    if (parts === null) throw new Error('the WAL archive has not been opened yet');
     const fetchFromPeer = this.#fetching(parts.database);
     return await openRecoverySource({ ...options, store: parts.store, fetchFromPeer });
   }
@@ -535,7 +537,7 @@ export class Archive implements WalBeside {
       mayDiffer: (file) => file.kind === 'partial' || !this.#histories.belongs(file, segmentBytes),
       onCorrupt: (stored, because) => {
         const file = renderStoredFile(stored);
-        log.error('An archived file is corrupt and was put aside', { file, because });
+        log.error('Removed a corrupt or missing WAL file from the archive', { file, because });
       },
     });
     const restorer = new Restorer({
@@ -560,7 +562,8 @@ export class Archive implements WalBeside {
   }
 
   async #answer(question: WalQuestion, gone: AbortSignal): Promise<WalAnswer> {
-    if (this.#parts === null) return later('the instance manager does not know this database yet');
+    if (this.#parts === null)
+      return later('the instance manager has not opened the WAL archive yet');
     const { archiver, restorer } = this.#parts;
     if (question.verb !== 'archive') {
       this.#shipped.asked(question.file);

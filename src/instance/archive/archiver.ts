@@ -147,7 +147,7 @@ export class Archiver {
   pause(forMs: number): number {
     const boundedMs = Math.min(forMs, ARCHIVE_PAUSE_MAX_MS);
     if (this.state.pausedForMs === null) {
-      this.#options.log.warn('Archiving is paused', { seconds: Math.round(boundedMs / 1000) });
+      this.#options.log.warn('WAL archiving paused', { seconds: Math.round(boundedMs / 1000) });
     }
     this.#pausedUntilMs = performance.now() + boundedMs;
     this.#options.onChange();
@@ -157,7 +157,7 @@ export class Archiver {
   resume(): void {
     if (this.state.pausedForMs === null) return;
     this.#pausedUntilMs = -Infinity;
-    this.#options.log.info('Archiving goes on');
+    this.#options.log.info('WAL archiving resumed');
     this.#options.onChange();
   }
 
@@ -281,7 +281,7 @@ export class Archiver {
     this.#answered.add(name);
     const [oldest] = this.#answered;
     if (this.#answered.size > ANSWERED_KEPT && oldest !== undefined) this.#answered.delete(oldest);
-    if (this.#failure !== null) log.info('Archiving works again', { file: name });
+    if (this.#failure !== null) log.info('WAL archiving recovered', { file: name });
     this.#failure = null;
     this.#lastArchived = { file: name, atMs: Date.now() };
     if (file.kind === 'segment') this.#archivedBytes += segmentBytes;
@@ -303,7 +303,7 @@ export class Archiver {
     const sinceMs = before?.sinceMs ?? Date.now();
     this.#failure = { file, reason, message: messageOf(error), sinceMs };
     if (before?.reason === reason) return;
-    log.error('Archiving fails', { ...this.#failure });
+    log.error('WAL archiving failed', { ...this.#failure });
     onChange();
   }
 }

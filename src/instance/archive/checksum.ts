@@ -22,10 +22,12 @@ export async function findDamage(path: string, stored: StoredFile): Promise<stri
   } else {
     await demandCompression({ path, stored });
     const isValid = await decompress(path, filter, (chunk) => void hash.update(chunk));
-    if (!isValid) return `${stored.compression} could not decompress it`;
+    if (!isValid) return `${stored.compression} could not decompress the file`;
   }
   if (nameHash(hash.digest('hex')) === stored.hash) return null;
-  return size === 0 ? 'it is empty' : 'its checksum does not match its name';
+  return size === 0
+    ? 'the file is empty'
+    : 'the contents do not match the checksum in the file name';
 }
 
 /** Returns false only if the program rejected the content. */

@@ -26,7 +26,8 @@ export async function expand(expansion: Expansion): Promise<string | null> {
     if (because === null) await rename(temporary, destination);
     return because;
   } catch (error) {
-    if (isRefusal(error)) return `${stored.compression} cannot expand it: ${messageOf(error)}`;
+    if (isRefusal(error))
+      return `${stored.compression} could not decompress the file: ${messageOf(error)}`;
     throw errnoOf(error) === null || isReading(error) ? error : notExpanded(expansion, error);
   } finally {
     await from.close();
@@ -54,10 +55,10 @@ function flawOf(
   segmentBytes: number,
 ): string | null {
   if (nameHash(sha256) !== hash) {
-    return `its SHA-256 begins with ${nameHash(sha256)}, and its name says ${hash}`;
+    return `checksum mismatch: the SHA-256 prefix is ${nameHash(sha256)}, expected ${hash}`;
   }
   const isWhole = file.kind !== 'segment' || bytes === segmentBytes;
-  return isWhole ? null : `it has ${bytes} bytes, and a segment has ${segmentBytes}`;
+  return isWhole ? null : `invalid WAL segment size: ${bytes} bytes, expected ${segmentBytes}`;
 }
 
 /** Without this check, a missing decompressor would make an intact file appear corrupt. */
@@ -69,11 +70,11 @@ export async function demandCompression({
   throw new OperatingError(
     'refused',
     'CompressionUnavailable',
-    `expanding ${path}: the program ${stored.compression} is not installed here. Use an image that has it.`,
+    `could not decompress ${path}: ${stored.compression} is not installed. Use an image that includes this program.`,
   );
 }
 
 function notExpanded({ path, destination }: Expansion, error: unknown): OperatingError {
-  const words = `writing ${destination} from ${path}: ${messageOf(error)}. Look at the free space there, and at the kernel's log.`;
+  const words = `could not extract ${path} to ${destination}: ${messageOf(error)}. Check the free disk space at the destination and the kernel log.`;
   return new OperatingError('transient', 'WalFileNotWritten', words, error);
 }

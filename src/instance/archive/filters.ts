@@ -89,7 +89,8 @@ export class FilterProcess {
   async done(): Promise<void> {
     const end = await this.#ended;
     if (end === 0) return;
-    const words = this.#words.trim() || (end instanceof Error ? end.message : `ended by ${end}`);
+    const words =
+      this.#words.trim() || (end instanceof Error ? end.message : `exited with status ${end}`);
     const code = typeof end === 'number' ? 'FilterRefused' : 'FilterFailed';
     throw new OperatingError('transient', code, `${this.#name}: ${words}`);
   }

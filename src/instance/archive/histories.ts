@@ -108,7 +108,7 @@ export class KnownHistories {
   async learnIfPossible(file: WalFile, path: string): Promise<void> {
     await this.learn(file, path).catch((error: unknown) => {
       const fields = { file: renderWalFile(file), error: messageOf(error) };
-      this.#options.log.warn('A history cannot be read yet', fields);
+      this.#options.log.warn('Could not load a timeline history file; retrying later', fields);
     });
   }
 

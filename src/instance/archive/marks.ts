@@ -12,6 +12,9 @@ export function setMark(path: string, isSet: boolean, log: Pick<Log, 'warn'>): v
     if (isSet) writeFileSync(path, '');
     else rmSync(path, { force: true });
   } catch (error) {
-    log.warn('A mark for PostgreSQL cannot be set', { path, error: messageOf(error) });
+    log.warn('Could not update a marker file for the archive and restore commands', {
+      path,
+      error: messageOf(error),
+    });
   }
 }

@@ -94,7 +94,7 @@ export class OpenSegment {
       }
     } catch (error) {
       this.#copy = null;
-      const attempted = `copying ${name}, which is in use`;
+      const attempted = `could not store open WAL segment ${name}`;
       throw explainVolumeTrouble(error, { attempted, archive: store.directory });
     }
     this.#copy = copy;
@@ -168,7 +168,7 @@ async function openWal(path: string): Promise<FileHandle> {
   try {
     return await open(path, 'r');
   } catch (error) {
-    const message = `archiving ${path}, which is in use: ${messageOf(error)}`;
+    const message = `could not archive open WAL segment ${path}: ${messageOf(error)}`;
     throw new OperatingError('transient', 'WalFileUnreadable', message, error);
   }
 }
@@ -181,7 +181,8 @@ async function copyRange(
   const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, to - from));
   for (let at = from; at < to;) {
     const { bytesRead } = await source.read(chunk, 0, Math.min(chunk.length, to - at), at);
-    if (bytesRead === 0) throw new Error(`${name} ends at ${at}, before its WAL does`);
+    if (bytesRead === 0)
+      throw new Error(`could not copy WAL segment ${name}: unexpected end of file at offset ${at}`);
     for (let done = 0; done < bytesRead;) {
       done += (await target.write(chunk, done, bytesRead - done, at + done)).bytesWritten;
     }

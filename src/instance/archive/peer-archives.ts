@@ -101,7 +101,11 @@ export class PeerArchives {
     try {
       const stored = parseStoredFile(answer.stored);
       if (stored === null || renderWalFile(stored.file) !== name) {
-        throw new OperatingError('refused', 'OtherFile', `it gave ${answer.stored}`);
+        throw new OperatingError(
+          'refused',
+          'OtherFile',
+          `the peer sent the wrong file: ${answer.stored}`,
+        );
       }
       await pipeline(answer.stream, createWriteStream(path, { mode: 0o600 }), { signal });
       const flaw = await expand({ path, stored, destination, segmentBytes });
@@ -110,7 +114,8 @@ export class PeerArchives {
     } catch (error) {
       answer.stream.destroy();
       const fields = { peer, file: name, error: messageOf(error) };
-      if (!signal.aborted) this.#log.warn('A file of a peer’s archive could not be used', fields);
+      if (!signal.aborted)
+        this.#log.warn("Could not fetch a WAL file from a peer's archive", fields);
       return 'unreachable';
     } finally {
       await rm(path, { force: true });

@@ -45,7 +45,7 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
   await restorer.open();
   const server = await openWalSocket(socket, async (question, gone) =>
     question.verb === 'archive'
-      ? later('nothing of a copy is archived')
+      ? later('WAL archiving is disabled for temporary database copies')
       : await restorer.restore(question, gone),
   );
   return {

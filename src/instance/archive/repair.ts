@@ -94,7 +94,7 @@ export class Repair {
       const answer = await peers.fetch(file, { database, destination }, signal);
       if (answer !== 'fetched') return answer;
       if ((await store.put(file, destination)) === 'stored') {
-        log.info('A file that the archive lacked came from a peer', { file: name });
+        log.info('Fetched a missing WAL file from a peer', { file: name });
       }
       await histories.learn(file, destination);
       return answer;

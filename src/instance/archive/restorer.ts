@@ -142,7 +142,9 @@ export class Restorer {
     if (trouble !== null) return later(trouble);
     return answer === 'absent'
       ? ABSENT
-      : later('it is not in the own archive, and a peer is silent');
+      : later(
+          'the file is not in the local archive, and another server that may have it is unreachable',
+        );
   }
 
   async #askPeers(file: WalFile, path: string, { limitMs, gone }: Patience): Promise<PeerAnswer> {

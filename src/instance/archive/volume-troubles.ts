@@ -7,26 +7,26 @@ interface Trouble {
   readonly words: string;
 }
 
-const KEPT = 'PostgreSQL keeps what is not archived, and tries again.';
+const KEPT = 'PostgreSQL retains unarchived WAL and retries automatically.';
 
 export const ARCHIVE_GONE = 'ArchiveVolumeGone';
 
 const FULL: Trouble = {
   kind: 'transient',
   code: 'ArchiveVolumeFull',
-  words: `its volume is full. Make it larger, or let go of old backups. ${KEPT}`,
+  words: `the archive volume is full. Enlarge the volume, or retain fewer backups. ${KEPT}`,
 };
 const GONE: Trouble = {
   kind: 'transient',
   code: ARCHIVE_GONE,
   words:
-    'its directory has disappeared. Was the volume unmounted, or emptied? Bring it back; ' +
-    `or restart the server, which begins a new archive. ${KEPT}`,
+    'the archive directory no longer exists. The volume may have been unmounted or emptied. ' +
+    `Remount or restore the volume, or restart the server to create a new archive. ${KEPT}`,
 };
 const DENIED: Trouble = {
   kind: 'refused',
   code: 'ArchiveVolumeDenied',
-  words: `permission is denied. Give the volume to the user of PostgreSQL (chown -R). ${KEPT}`,
+  words: `permission denied. Make the operating system user that runs PostgreSQL the owner of the volume (chown -R). ${KEPT}`,
 };
 
 const TROUBLES: Readonly<Record<string, Trouble>> = {
@@ -36,13 +36,13 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     kind: 'transient',
     code: 'ArchiveVolumeReadOnly',
     words:
-      'its volume is read-only. The kernel does that after errors of the disk: look at its log, ' +
-      `repair the file system, mount it writable. ${KEPT}`,
+      'the archive volume is read-only, possibly because of disk errors. Check the kernel log, ' +
+      `repair the file system, and remount it read-write. ${KEPT}`,
   },
   EIO: {
     kind: 'transient',
     code: 'ArchiveVolumeBroken',
-    words: `its disk reports input/output errors. Look at the kernel's log. ${KEPT}`,
+    words: `the disk reported an I/O error. Check the kernel log. ${KEPT}`,
   },
   ENOENT: GONE,
   ENOTDIR: GONE,
@@ -70,8 +70,8 @@ export function explainVolumeTrouble(
   const trouble = TROUBLES[errnoOf(error) ?? ''];
   if (trouble === undefined) return error;
   const { kind, code, words } = trouble;
-  return new OperatingError(kind, code, `${attempted}, in the archive ${archive}: ${words}`, error);
+  return new OperatingError(kind, code, `${attempted} in archive ${archive}: ${words}`, error);
 }
 
 export const archiveGone = (archive: string): OperatingError =>
-  new OperatingError(GONE.kind, GONE.code, `looking at the archive ${archive}: ${GONE.words}`);
+  new OperatingError(GONE.kind, GONE.code, `could not open archive ${archive}: ${GONE.words}`);

@@ -85,7 +85,7 @@ function serve(socket: Socket, answer: AnswerWal): void {
 
 async function answerLine(line: string, answer: AnswerWal, gone: AbortSignal): Promise<string> {
   const question = parseQuestion(line);
-  if (question === null) return `1 not understood: ${JSON.stringify(line)}\n`;
+  if (question === null) return `1 invalid request: ${JSON.stringify(line)}\n`;
   try {
     return renderAnswer(question.verb, await answer(question, gone));
   } catch (error) {

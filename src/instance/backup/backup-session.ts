@@ -68,7 +68,7 @@ export class BackupSession {
     const ended = await this.#one<Record<'lsn' | 'label' | 'tablespaces', string>>(END_BACKUP);
     const { timeline } = await this.#one<{ readonly timeline: number }>(TIMELINE);
     const start = parseBackupLabel(ended.label);
-    if (start === null) throw new Error(`the label says no start: ${ended.label}`);
+    if (start === null) throw new Error(`the backup label contains no start LSN: ${ended.label}`);
     const { label, lsn: stopLsn, tablespaces: tablespaceMap } = ended;
     return { label, tablespaceMap, start, stopLsn, timeline };
   }
@@ -92,8 +92,8 @@ export class BackupSession {
 
   #lost(cause?: unknown): OperatingError {
     const message =
-      `${this.#attempted}: the session with PostgreSQL was lost. It was stopped or failed, or more ` +
-      'was written meanwhile than max_slot_wal_keep_size keeps. Nothing was kept: take it again';
+      `${this.#attempted}: the connection to PostgreSQL was lost. Either the server stopped or crashed, or the WAL ` +
+      'written during the backup exceeded max_slot_wal_keep_size. The incomplete backup was discarded. Retry the backup';
     return new OperatingError('transient', 'ConnectionLost', message, cause);
   }
 
@@ -103,7 +103,7 @@ export class BackupSession {
     timeoutMs = TIMEOUT_MS,
   ): Promise<Row> {
     const [row] = await this.#connection.query<Row>(text, { values, timeoutMs });
-    if (row === undefined) throw new Error(`PostgreSQL answers nothing to ${text}`);
+    if (row === undefined) throw new Error(`query returned no rows: ${text}`);
     return row;
   }
 }

@@ -208,18 +208,18 @@ export class Backups {
     const say = (state: BackupWork['state'], words: string): void => {
       if (this.#underWay?.id === id) this.#work = { id, state, words: truncate(words) };
     };
-    log.info('Backup begins', { id, method: order.method, parent: order.parent });
-    say('running', 'it begins');
+    log.info('Backup started', { id, method: order.method, parent: order.parent });
+    say('running', 'starting');
     try {
       const words = await this.#take(order, abort.signal, (each) => say('running', each));
       await this.#look();
       say('done', words);
-      log.info('Backup is complete', { id });
+      log.info('Backup completed', { id });
     } catch (error) {
       // If the listing fails too, the catalogue worker reports that error.
       await this.#look().catch(() => this.#workers.catalogue.supervised.wake());
       say('failed', messageOf(error));
-      log.error('Backup has failed', { id, error: messageOf(error) });
+      log.error('Backup failed', { id, error: messageOf(error) });
     }
   }
 
@@ -242,12 +242,16 @@ export class Backups {
         spec: order.spec ?? null,
       };
       const onProgress = ({ percent }: { readonly percent: number }): void =>
-        say(`${percent} % are written`);
+        say(`${percent}% written`);
       await takeOrFull({ order, source, catalogue, signal, onProgress }, this.#options.log);
     } finally {
       connection.close();
     }
-    say(order.method === 'dump' ? 'it is restored on trial' : 'it is compared with its manifest');
+    say(
+      order.method === 'dump'
+        ? 'verifying the dump by restoring it into a temporary server'
+        : 'verifying the backup against its manifest',
+    );
     const verifying = { catalogue, binDirectory, machine, signal };
     const { problem, partly } = await verifyBackup(order.id, verifying);
     if (problem !== null) throw new OperatingError('refused', 'BackupDamaged', problem);
@@ -355,7 +359,7 @@ export class Backups {
       throw new OperatingError(
         'transient',
         'NoDatabase',
-        'there is no database on this server yet',
+        'this server has not been initialized yet',
       );
     }
     if (this.#opening?.systemIdentifier !== systemIdentifier) {

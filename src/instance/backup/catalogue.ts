@@ -143,7 +143,7 @@ export class BackupCatalogue {
     if (!(await this.#has(id))) return null;
     const found = await this.#read(id);
     if ('method' in found) return found;
-    const message = `backup ${id} cannot be used: ${found.problem}. Remove it, and take another one`;
+    const message = `backup ${id} is unusable: ${found.problem}. Remove it and take a new backup`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
@@ -165,7 +165,7 @@ export class BackupCatalogue {
       for (let next: string | null = id; next !== null;) {
         const stored = await hold(next);
         if (chain.some(({ directory }) => directory === stored.directory)) {
-          const message = `backup ${id} is said to be its own ancestor: it cannot be restored`;
+          const message = `could not restore backup ${id}: its chain of parent backups contains a cycle`;
           throw new OperatingError('refused', 'BackupBroken', message);
         }
         chain.unshift(stored);
@@ -180,17 +180,20 @@ export class BackupCatalogue {
     if (!(await this.#has(id))) return;
     const children = (await this.list()).backups.filter(({ parent }) => parent === id);
     const refuse = (code: string, because: string): never => {
-      throw new OperatingError('refused', code, `removing backup ${id}: ${because}`);
+      throw new OperatingError('refused', code, `could not remove backup ${id}: ${because}`);
     };
     if (children.length > 0) {
       const names = children.map((each) => each.id).join(', ');
-      refuse('BackupNeeded', `${names} cannot be restored without it. Remove that first`);
+      refuse(
+        'BackupNeeded',
+        `incremental backups depend on it (${names}). Remove those backups first`,
+      );
     }
     // No lease can be acquired between this check and the rename.
     if (this.#leases.has(id)) {
       refuse(
         'BackupInUse',
-        'it is being restored, checked or copied. Try again when that has ended',
+        'the backup is being restored, verified or copied. Try again when that operation has finished',
       );
     }
     if (this.#removing.has(id)) return;
@@ -217,7 +220,7 @@ export class BackupCatalogue {
     demandId(id);
     const name = `${purpose}-${id}`;
     if (this.#working.has(name)) {
-      const message = `${purpose} of ${id} is under way already: wait for it to end`;
+      const message = `a ${purpose} operation is already in progress for backup ${id}. Wait for it to finish`;
       throw new OperatingError('refused', 'BackupBusy', message);
     }
     this.#working.add(name);
@@ -290,9 +293,9 @@ export class BackupCatalogue {
   /** Reads the list of files that the backup must contain. */
   async listOf(id: string): Promise<StoredList> {
     const text = await readText(join(this.folderOf(id), FILES));
-    const list = text === null ? 'it is missing' : await parseFileList(text);
+    const list = text === null ? 'the file is missing' : await parseFileList(text);
     if (typeof list !== 'string') return list;
-    const message = `${FILES} of backup ${id} cannot be used: ${list}`;
+    const message = `could not read ${FILES} of backup ${id}: ${list}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
@@ -338,9 +341,13 @@ export class BackupCatalogue {
       if (text === null) return { id, problem: `${DESCRIPTION} is missing` };
       const backup = parseBackup(text);
       if (typeof backup === 'string') return { id, problem: `${DESCRIPTION}: ${backup}` };
-      if (backup.id !== id) return { id, problem: `${DESCRIPTION} is that of ${backup.id}` };
+      if (backup.id !== id)
+        return { id, problem: `${DESCRIPTION} describes a different backup (${backup.id})` };
       if (backup.systemIdentifier !== this.systemIdentifier) {
-        return { id, problem: `it is of another database, ${backup.systemIdentifier}` };
+        return {
+          id,
+          problem: `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`,
+        };
       }
       const damage = this.#unsavedDamage.get(id) ?? (await this.#damageOf(id));
       if (damage !== null) return { ...backup, verification: damage };
@@ -407,10 +414,10 @@ function noneYet(error: unknown): readonly string[] {
 }
 
 const unknownBackup = (id: string, directory: string): OperatingError =>
-  new OperatingError('refused', 'BackupUnknown', `there is no backup ${id} in ${directory}`);
+  new OperatingError('refused', 'BackupUnknown', `backup ${id} does not exist in ${directory}`);
 
 function demandId(id: string): void {
   if (isBackupId(id)) return;
-  const message = `${JSON.stringify(id)} is no name of a backup`;
+  const message = `invalid backup ID ${JSON.stringify(id)}`;
   throw new OperatingError('refused', 'BackupUnknown', message);
 }

@@ -219,7 +219,7 @@ export class BackupCopies {
 
   async #signedList({ peer, id, signal }: PullOptions): Promise<StoredList> {
     const list = parseStoredList(await this.#peers.listFiles(peer, id, signal));
-    if (typeof list === 'string') throw damaged(`its list of files cannot be used: ${list}`);
+    if (typeof list === 'string') throw damaged(`the backup's file list is invalid: ${list}`);
     return list;
   }
 
@@ -230,7 +230,7 @@ export class BackupCopies {
     options: PullOptions,
   ): Promise<string> {
     const file = signed.files.find(({ path }) => path === name);
-    if (file === undefined) throw damaged(`${name} is not in its list of files`);
+    if (file === undefined) throw damaged(`${name} is missing from the backup's file list`);
     await this.#copyFile(directory, file, options);
     return await readFile(join(directory, name), 'utf8');
   }
@@ -241,13 +241,13 @@ export class BackupCopies {
     options: PullOptions,
   ): Promise<StoredList> {
     const list = await parseFileList(await this.#download(FILES, directory, signed, options));
-    if (typeof list === 'string') throw damaged(`${FILES} cannot be used: ${list}`);
+    if (typeof list === 'string') throw damaged(`${FILES} is invalid: ${list}`);
     return list;
   }
 
   async #requireSpace({ files }: StoredList): Promise<void> {
     await requireRoom(this.#catalogue.directory, {
-      what: 'the copy',
+      what: 'could not store the copy',
       where: 'the archive volume',
       bytes: bytesOf(files),
       advice: 'Enlarge the volume, or retain fewer backups',
@@ -293,10 +293,13 @@ export class BackupCopies {
   /** Parses a description and checks its backup ID and system identifier. */
   #parsed(id: string, description: string): Backup {
     const backup = parseBackup(description);
-    if (typeof backup === 'string') throw damaged(`${DESCRIPTION} cannot be used: ${backup}`);
-    if (backup.id !== id) throw damaged(`it calls itself ${backup.id}`);
+    if (typeof backup === 'string') throw damaged(`${DESCRIPTION} is invalid: ${backup}`);
+    if (backup.id !== id)
+      throw damaged(`${DESCRIPTION} describes a different backup (${backup.id})`);
     if (backup.systemIdentifier !== this.#catalogue.systemIdentifier) {
-      throw damaged(`it is of another database, ${backup.systemIdentifier}`);
+      throw damaged(
+        `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`,
+      );
     }
     return backup;
   }
@@ -305,7 +308,7 @@ export class BackupCopies {
   async #leaseParent({ parent }: Backup): Promise<Lease | null> {
     if (parent === null) return null;
     if ((await this.#catalogue.find(parent)) !== null) return await this.#catalogue.lease(parent);
-    const message = `its parent backup ${parent} has not been copied to this server`;
+    const message = `parent backup ${parent} has not been copied to this server`;
     throw new OperatingError('refused', 'ParentMissing', message);
   }
 }
@@ -349,7 +352,7 @@ async function receive(
     await target.close();
   }
   if (bytes === file.bytes && hash.digest('hex') === file.sha256) return;
-  throw damaged(`${file.path} came as something else than was written when the backup was taken`);
+  throw damaged(`the downloaded file ${file.path} does not match its recorded size or checksum`);
 }
 
 const damaged = (because: string): OperatingError =>

@@ -76,10 +76,13 @@ export async function copyDataDirectory(options: CopyDataOptions): Promise<void>
   }
   for (let attempt = 1; ; attempt += 1) {
     if (!(await copier.copy(join(from, CONTROL), join(to, CONTROL)))) {
-      throw new Error(`${from} has no ${CONTROL}: it is no data directory`);
+      throw new Error(`${from} is not a data directory: ${CONTROL} is missing`);
     }
     if (await isControlWhole(to)) return;
-    if (attempt === ATTEMPTS_MAX) throw new Error(`${CONTROL} changes whenever it is read`);
+    if (attempt === ATTEMPTS_MAX)
+      throw new Error(
+        `could not get a consistent copy of ${CONTROL}: the file changed during every attempt`,
+      );
     await rm(join(to, CONTROL));
   }
 }
@@ -205,7 +208,7 @@ async function survey(root: string, below: string): Promise<Surveyed> {
 async function demandNoData(root: string, path: string): Promise<void> {
   const found = await unlessGone(stat(join(root, path)));
   if (found?.isDirectory() !== true) return;
-  const message = `${path} of the data directory is a link to another place, and would be missing in the copy: move what is there into its place`;
+  const message = `could not copy the data directory: ${path} is a symbolic link to a directory, whose contents would be omitted. Replace the link with the directory itself`;
   throw new OperatingError('refused', 'LinkFound', message);
 }
 

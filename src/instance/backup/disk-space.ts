@@ -21,8 +21,8 @@ export async function requireRoom(path: string, wanted: RoomWanted): Promise<voi
   const needed = wanted.bytes + RESERVE_BYTES;
   if (free >= needed) return;
   const message =
-    `${wanted.what} needs about ${megabytes(needed)} MB on ${wanted.where}, ` +
-    `${megabytes(free)} MB are free: nothing was written. ${wanted.advice}`;
+    `${wanted.what}: not enough disk space on ${wanted.where} ` +
+    `(about ${megabytes(needed)} MB required, ${megabytes(free)} MB free). ${wanted.advice}`;
   throw new OperatingError('refused', 'NoRoom', message);
 }
 
@@ -32,9 +32,9 @@ export async function findRoomTrouble(path: string, what: string): Promise<Opera
   const free = await freeBytes(path).catch(() => Infinity);
   if (free >= RESERVE_BYTES) return null;
   const message =
-    `${what}: only ${megabytes(free)} MB were left on the archive volume, and ` +
-    `${megabytes(RESERVE_BYTES)} MB are kept for WAL. It was broken off, and nothing of it kept. ` +
-    'Make the volume larger, or let go of old backups';
+    `${what}: only ${megabytes(free)} MB is free on the archive volume, and ` +
+    `${megabytes(RESERVE_BYTES)} MB is reserved for WAL. The operation was aborted and its files were removed. ` +
+    'Enlarge the volume, or retain fewer backups';
   return new OperatingError('refused', 'NoRoom', message);
 }
 

@@ -66,7 +66,7 @@ export async function writeDump(directory: string, taking: Taking): Promise<Cont
   const without = seen.flatMap(({ name, lacking }) =>
     lacking === null ? [] : [`${name} (${lacking})`],
   );
-  const remark = without.length === 0 ? {} : { remark: `without ${without.join(', ')}` };
+  const remark = without.length === 0 ? {} : { remark: `skipped databases: ${without.join(', ')}` };
   return { wal: null, format: 'plain', compression, known: new Map(), ...remark };
 }
 

@@ -21,33 +21,34 @@ const KNOWN: readonly KnownFailure[] = [
     pattern: /out of shared memory/,
     kind: 'refused',
     reason: 'LockTableFull',
-    advice: 'a dump locks every table: raise max_locks_per_transaction in spec.postgres.parameters',
+    advice:
+      'a dump locks every table; increase max_locks_per_transaction in spec.postgres.parameters',
   },
   {
     pattern: /standby was promoted during online backup/,
     kind: 'stale',
     reason: 'PromotedMeanwhile',
-    advice: 'this server became primary while it was copied: take the backup again',
+    advice: 'this server was promoted during the backup; retry the backup',
   },
   {
-    pattern: /WAL of the copy is gone/,
+    pattern: /WAL required by the backup has been removed/,
     kind: 'transient',
     reason: 'WalGone',
     advice:
-      'more was written meanwhile than is kept: take it again, or raise max_slot_wal_keep_size',
+      'more WAL was written during the backup than the server retains; retry the backup, or increase max_slot_wal_keep_size',
   },
   {
     pattern: /no space left on device|disk quota exceeded/i,
     kind: 'refused',
     reason: 'ArchiveVolumeFull',
-    advice: 'the archive volume is full: make it larger, or let go of old backups',
+    advice: 'the archive volume is full; enlarge the volume, or retain fewer backups',
   },
   {
     pattern: /exceeds max_wal_senders|all replication slots are in use|too many clients/,
     kind: 'transient',
     reason: 'WalSendersExhausted',
     advice:
-      'standbys, clones and other backups have them all: wait for one to end, or raise ' +
+      'all WAL senders or replication slots are in use by standbys, clones or other backups; retry later, or increase ' +
       'max_wal_senders and max_replication_slots in spec.postgres.parameters',
   },
   {
@@ -55,44 +56,44 @@ const KNOWN: readonly KnownFailure[] = [
     kind: 'refused',
     reason: 'DataDamaged',
     advice:
-      'pages of this server are damaged on its disk: back up another server, and clone this one again',
+      'this server has corrupt data pages; back up a different server, and reclone this server',
   },
   {
     pattern: /full_page_writes=off/,
     kind: 'refused',
     reason: 'FullPageWritesOff',
-    advice: 'a standby can be backed up only while its primary has full_page_writes on',
+    advice: 'backing up a standby requires full_page_writes to be enabled on the primary',
   },
   {
     pattern: /summarize_wal|WAL summar/,
     kind: 'refused',
     reason: 'SummariesMissing',
     advice:
-      'an incremental backup needs summarize_wal: on in spec.postgres.parameters since before its parent: turn it on, and take a full one first',
+      'an incremental backup requires summarize_wal to have been enabled since before its parent backup; enable it in spec.postgres.parameters, then take a full backup',
   },
   {
     pattern: /conflict with recovery/,
     kind: 'transient',
     reason: 'RecoveryConflict',
-    advice: 'replay on this standby needed what the dump was reading: dump the primary',
+    advice: 'the dump conflicted with WAL replay on this standby; take the dump on the primary',
   },
   {
     pattern: /role "[^"]*" does not exist/,
     kind: 'refused',
     reason: 'RoleMissing',
-    advice: 'create it first; globals.sql of the backup says how it was',
+    advice: 'create the role first; its definition is in the file globals.sql in the backup',
   },
   {
     pattern: /is being accessed by other users/,
     kind: 'refused',
     reason: 'DatabaseInUse',
-    advice: 'end the sessions in that database: it is dropped and made anew',
+    advice: 'close all sessions in the database, because it must be dropped and recreated',
   },
   {
     pattern: /read-only transaction/,
     kind: 'refused',
     reason: 'NotPrimary',
-    advice: 'a dump is restored on the primary',
+    advice: 'a dump can be loaded only on the primary',
   },
   {
     // The backup starts at the standby's last restartpoint, which precedes the end of the parent
@@ -100,26 +101,28 @@ const KNOWN: readonly KnownFailure[] = [
     pattern: /manifest requires WAL from final timeline/,
     kind: 'refused',
     reason: 'NothingReplayed',
-    advice: 'this standby has replayed too little since that backup: take a full one',
+    advice: 'this standby has not replayed enough WAL since the parent backup; take a full backup',
   },
   {
     pattern: /manifest/,
     kind: 'refused',
     reason: 'ParentUnusable',
-    advice: 'the changes since that backup are not known here: take a full one',
+    advice: 'this server cannot determine the changes since the parent backup; take a full backup',
   },
   {
     pattern: /not supported by this build|could not set compression worker/,
     kind: 'refused',
     reason: 'CompressionUnavailable',
-    advice: 'this PostgreSQL was built without it: choose another compression',
+    advice:
+      'this PostgreSQL build does not support the compression method; choose a different method',
   },
   {
     pattern:
       /closed the connection|terminating connection|connection to server|could not (receive|read COPY|send)|connection (reset|refused)|SSL SYSCALL|connect E[A-Z]+|connection terminated|backup is not in progress|shutting down|starting up/i,
     kind: 'transient',
     reason: 'ConnectionLost',
-    advice: 'PostgreSQL was stopped or failed meanwhile: nothing was kept; it is tried again',
+    advice:
+      'PostgreSQL stopped or crashed during the operation; the partial result was discarded, and the operation will be retried',
   },
 ];
 

@@ -49,7 +49,7 @@ export class BackupIntegrity {
     }
     const damage = describeDamage((await this.#catalogue.list()).backups);
     if (damage !== null) {
-      const message = `${damage}. It is repaired automatically if a running server has an intact copy. Otherwise, take a new backup and remove the folder of the damaged one`;
+      const message = `${damage}. The backup is repaired automatically if a running server has an intact copy. Otherwise, take a new backup and remove the directory of the damaged backup`;
       throw new OperatingError('refused', 'BackupDamaged', message);
     }
     if (errors.length > 0) throw errors[0];
@@ -133,7 +133,10 @@ export class BackupIntegrity {
 
   /** The volume may be full or read-only. The state is also kept in memory. */
   #warn(id: string, error: unknown): void {
-    this.#log.warn('Could not store the state of a backup copy', { id, error: messageOf(error) });
+    this.#log.warn('Could not save the verification status of a backup', {
+      id,
+      error: messageOf(error),
+    });
   }
 
   #marker(id: string): string {

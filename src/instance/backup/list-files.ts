@@ -67,7 +67,7 @@ async function walk(folder: string, below: string): Promise<Walked> {
       for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) files.push(path);
     else {
-      const message = `${join(folder, path)} is neither a file nor a directory: it is not backed up`;
+      const message = `could not back up ${join(folder, path)}: not a regular file or directory`;
       throw new OperatingError('refused', 'StrangeFile', message);
     }
   }

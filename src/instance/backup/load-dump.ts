@@ -38,7 +38,7 @@ const TIMEOUT_MS = 60_000;
 /** These databases cannot be replaced, because pgswarm and pg_restore connect to them. */
 const OURS: readonly string[] = ['postgres', 'template1'];
 
-const attemptOf = (order: LoadOrder): string => `loading ${describeLoad(order)}`;
+const attemptOf = (order: LoadOrder): string => `could not load ${describeLoad(order)}`;
 
 export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<void> {
   const { catalogue, signal } = options;
@@ -47,7 +47,10 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
     throw new OperatingError('refused', code, `${attempted}: ${because}`);
   };
   if (OURS.includes(order.database)) {
-    refuse('DatabaseInUse', 'pgswarm works in it. Take what you need with pg_restore');
+    refuse(
+      'DatabaseInUse',
+      'pgswarm itself uses this database. Restore the objects that you need with pg_restore',
+    );
   }
   const { socketDirectory, port } = options.machine;
   const connection = new LocalConnection({ socketDirectory, port });
@@ -58,7 +61,7 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
     if ((await connection.query(IS_READ_ONLY, { timeoutMs })).length > 0) {
       refuse(
         'NoRoom',
-        'PostgreSQL takes no writes for now: see what status says of its data volume',
+        'PostgreSQL is currently read-only. Check the free space on the data volume with pgswarm status',
       );
     }
     // An interrupted DROP DATABASE leaves an invalid database that cannot be used or renamed.
@@ -66,7 +69,7 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
     if (order.replace && halfDropped.length > 0) await drop(connection, order.database);
     const isThere = await exists(connection, order.database);
     if (isThere && !order.replace) {
-      refuse('DatabaseExists', 'it exists. It is replaced with --replace, and with nothing else');
+      refuse('DatabaseExists', 'the database already exists. Use --replace to overwrite it');
     }
     const restoring = { ...options, folder, backup: await catalogue.get(order.backup) };
     await (isThere ? replace : make)(connection, order, restoring);
@@ -91,7 +94,9 @@ async function folderOf(
   const names = databases.map(({ name }) => name).join(', ');
   return refuse(
     'DatabaseUnknown',
-    names === '' ? 'it is no dump' : `there is no such database in it. It holds: ${names}`,
+    names === ''
+      ? 'the backup is not a dump'
+      : `the dump does not contain this database. Available databases: ${names}`,
   );
 }
 
@@ -112,7 +117,7 @@ async function restore(
     onProgress,
   }: Restoring,
 ): Promise<void> {
-  onProgress('pg_restore writes it');
+  onProgress('running pg_restore');
   await restoreDatabase(folder, {
     address: { socketDirectory, port },
     database,
@@ -143,7 +148,7 @@ async function make(
     const isLeft =
       explained instanceof OperatingError && (await exists(connection, order.database));
     if (!isLeft) throw explained;
-    const message = `${explained.message}. A part of it is there now. Load it again with --replace`;
+    const message = `${explained.message}. The database was partially loaded. Retry with --replace`;
     throw new OperatingError(explained.kind, explained.code, message, error);
   }
 }
@@ -162,7 +167,7 @@ async function replace(
     await run(`alter database ${quoteName(database)} allow_connections true`);
   };
   await refuseIfReplicated(connection, database);
-  restoring.onProgress('the sessions in it are ended');
+  restoring.onProgress('terminating sessions in the existing database');
   await run(`alter database ${quoteName(database)} allow_connections false`);
   try {
     await connection.query(END_SESSIONS, { values: [database], timeoutMs: TIMEOUT_MS });
@@ -188,7 +193,7 @@ async function replace(
     throw error;
   }
   await drop(connection, kept).catch((error: unknown) => {
-    const message = `it is loaded, but what it was before could not be removed (${messageOf(error)}). It is kept: drop database ${kept}`;
+    const message = `the dump was loaded, but the previous database could not be dropped: ${messageOf(error)}. To remove it manually, run: drop database ${kept}`;
     throw new OperatingError('refused', 'OldDatabaseKept', message);
   });
 }

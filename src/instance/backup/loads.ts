@@ -55,8 +55,8 @@ export class Loads {
     const say = (state: LoadWork['state'], words: string): void => {
       this.#work = { id, state, words: truncate(words) };
     };
-    log.info('Loading a dump begins', { backup, database });
-    say('running', 'it begins');
+    log.info('Loading a dump', { backup, database });
+    say('running', 'starting');
     try {
       say('running', 'verifying checksums');
       await this.#requireIntact(backup);
@@ -68,10 +68,10 @@ export class Loads {
         onProgress: (words) => say('running', words),
       });
       say('done', 'loaded');
-      log.info('A dump has been loaded', { backup, database });
+      log.info('Dump loaded', { backup, database });
     } catch (error) {
       say('failed', messageOf(error));
-      log.error('A dump could not be loaded', { backup, database, error: messageOf(error) });
+      log.error('Could not load the dump', { backup, database, error: messageOf(error) });
     }
   }
 }

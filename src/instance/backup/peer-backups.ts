@@ -136,12 +136,12 @@ export class PeerBackups {
         return null;
       });
     const describe = async (id: string): Promise<Offer | null> =>
-      await request(`read the description of backup ${id} on ${peer}`, async (limit) => {
+      await request(`read the metadata of backup ${id} on ${peer}`, async (limit) => {
         const backup = await this.copies.describe(peer, id, limit);
         progress();
         return { peer, backup: summaryOf({ ...backup, verification: null }), attempts: 0 };
       });
-    const ids = await request(`list the backups of ${peer}`, (limit) =>
+    const ids = await request(`list the backups on ${peer}`, (limit) =>
       this.#options.peers.backupsOf(peer, this.#catalogue.systemIdentifier, limit),
     );
     // A description never changes, so it is requested only once.

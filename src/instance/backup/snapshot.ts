@@ -93,7 +93,9 @@ async function copyWal(
   const lineage = { timeline, history: parseTimelineHistory(told ?? '') };
   const ranges = walOfCopy(start, stopLsn, lineage);
   if (ranges === null) {
-    throw new Error(`${history} does not say how timeline ${timeline} came from ${start.timeline}`);
+    throw new Error(
+      `timeline history file ${history} does not list timeline ${start.timeline} as an ancestor of timeline ${timeline}`,
+    );
   }
   const { segmentBytes } = await readControlFields(copying.to, binDirectory);
   const segments = ranges.flatMap((range) =>
@@ -105,7 +107,7 @@ async function copyWal(
   const copier = new FileCopier(copying, segments.length * Number(segmentBytes));
   for (const name of [...segments, ...(told === null ? [] : [history])]) {
     if (!(await copier.copy(join(from, name), join(to, name)))) {
-      throw new Error(`WAL of the copy is gone: ${name}`);
+      throw new Error(`WAL required by the backup has been removed: ${name}`);
     }
     await writeDurably(join(to, STATUS, `${name}.done`), '');
   }

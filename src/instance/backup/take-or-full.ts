@@ -35,17 +35,24 @@ export async function takeOrFull(options: TakeOptions, log: Log): Promise<Catalo
   } catch (error) {
     if (order.parent === null || !isOfParent(error)) throw error;
     const { id, because } = order;
-    log.warn('A full backup is taken instead', { id, error: error.message });
-    const reason = WORDS[error.code] ?? `no incremental one can be taken: ${error.message}`;
-    const full = { ...order, parent: null, because: `${because}; full, since ${reason}` };
+    log.warn('Could not take an incremental backup; taking a full backup instead', {
+      id,
+      error: error.message,
+    });
+    const reason = WORDS[error.code] ?? `the incremental backup failed: ${error.message}`;
+    const full = {
+      ...order,
+      parent: null,
+      because: `${because}; taken as a full backup because ${reason}`,
+    };
     return await takeBackup({ ...options, order: full });
   }
 }
 
 const WORDS: Readonly<Record<string, string>> = {
-  SummariesMissing: 'WAL was not summarized all the time',
-  NothingReplayed: 'this standby has replayed too little since the one before',
-  BackupUnknown: 'the one before is not here any more',
+  SummariesMissing: 'the WAL summaries since the parent backup are incomplete',
+  NothingReplayed: 'this standby has not replayed enough WAL since the parent backup',
+  BackupUnknown: 'the parent backup no longer exists on this server',
 };
 
 const isOfParent = (error: unknown): error is OperatingError =>

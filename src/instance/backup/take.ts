@@ -100,14 +100,15 @@ async function prepare(options: TakeOptions): Promise<Facts> {
   const refuse = (code: string, because: string): never => {
     throw new OperatingError('refused', code, `${attemptOf(options)}: ${because}`);
   };
-  if (facts === undefined) return refuse('BackupFailed', 'PostgreSQL says nothing of itself');
+  if (facts === undefined)
+    return refuse('BackupFailed', 'PostgreSQL did not return its system identifier and version');
   const { system_identifier: identifier } = facts;
   if (identifier !== catalogue.systemIdentifier) {
-    const archive = `the archive is that of ${catalogue.systemIdentifier}`;
-    refuse('OtherDatabase', `its system identifier is ${identifier}, but ${archive}`);
+    const archive = `the archive belongs to database system ${catalogue.systemIdentifier}`;
+    refuse('OtherDatabase', `the server's system identifier is ${identifier}, but ${archive}`);
   }
   if (order.method !== 'base' && order.parent !== null) {
-    refuse('MethodUnsuitable', `a ${order.method} has no parent: it always holds everything`);
+    refuse('MethodUnsuitable', `the ${order.method} method does not support incremental backups`);
   }
   if (isOfDataDirectory(order.method)) {
     await refuseForeignTablespaces(source.dataDirectory, attemptOf(options));
@@ -116,7 +117,7 @@ async function prepare(options: TakeOptions): Promise<Facts> {
     what: attemptOf(options),
     where: `the archive volume of ${source.machine.server}`,
     bytes: await bytesNeeded(options, Number(facts.database_bytes)),
-    advice: 'Make the volume larger, or let go of old backups',
+    advice: 'Nothing was written. Enlarge the volume, or retain fewer backups',
   });
   return facts;
 }
@@ -140,4 +141,4 @@ async function bytesNeeded(
 }
 
 const attemptOf = ({ order, source }: TakeOptions): string =>
-  `taking backup ${order.id} of ${source.machine.server}`;
+  `could not take backup ${order.id} of ${source.machine.server}`;

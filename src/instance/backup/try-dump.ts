@@ -83,7 +83,7 @@ async function lackOfRoom(
   const [row] = await source.query<{ bytes: string }>(DATABASE_BYTES, { timeoutMs: TIMEOUT_MS });
   try {
     await requireRoom(catalogue.directory, {
-      what: 'only its definitions were restored on trial: all of it',
+      what: 'only the schema was restored during verification',
       where: 'the archive volume',
       bytes: Number(row?.bytes) + OWN_BYTES,
       advice: '',
@@ -123,7 +123,7 @@ async function withServer(
   signal.addEventListener('abort', end, { once: true });
   try {
     if ((await postmaster.ready()) === null) {
-      const message = `a PostgreSQL to try the dump on did not start: ${words.slice(-3).join('; ')}`;
+      const message = `could not start a temporary server to verify the dump: ${words.slice(-3).join('; ')}`;
       throw new OperatingError('transient', 'TrialFailed', message);
     }
     return await restoreAll(trial);
@@ -151,7 +151,7 @@ async function restoreAll(trial: Trial): Promise<string | null> {
   );
   for (const database of databases) {
     const problem = await restoreOne(database, trial);
-    if (problem !== null) return `database ${database.name} cannot be restored: ${problem}`;
+    if (problem !== null) return `could not restore database ${database.name}: ${problem}`;
   }
   return null;
 }

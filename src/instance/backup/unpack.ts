@@ -43,7 +43,7 @@ export async function materialise(
   options: UnpackOptions,
 ): Promise<void> {
   if (await exists(destination)) {
-    const message = `${destination} exists already: a backup is never unpacked over anything`;
+    const message = `could not unpack the backup: destination ${destination} already exists`;
     throw new OperatingError('refused', 'DestinationExists', message);
   }
   const unfinished = `${destination}${UNFINISHED}`;
@@ -72,15 +72,15 @@ export async function fillFromBackup(
   const last = chain.at(-1);
   if (full === undefined || last === undefined) throw new Error('there is no backup to unpack');
   const ancestors = last === full ? '' : ` and its ancestors back to ${full.backup.id}`;
-  const attempted = `unpacking backup ${last.backup.id}${ancestors} into ${directory}`;
+  const attempted = `could not unpack backup ${last.backup.id}${ancestors} into ${directory}`;
   try {
     requireChain(chain);
     options.signal.throwIfAborted();
     await requireRoom(directory, {
       what: attempted,
-      where: 'the volume of that',
+      where: 'the destination volume',
       bytes: await bytesOfChain(chain),
-      advice: 'Free disk space on it',
+      advice: 'Nothing was written. Free up disk space on that volume',
     });
     if (increments.length === 0) await unpackFiles(full, directory, options);
     else await combine(chain, directory, options);
@@ -116,7 +116,7 @@ export async function unpackFiles(
   const names = (await readdir(data)).toSorted();
   const [base, wal] = [BASE, WAL].map((form) => names.find((name) => form.test(name)));
   if (base === undefined || wal === undefined) {
-    const message = `${data} holds no ${base === undefined ? 'base.tar' : 'pg_wal.tar'}`;
+    const message = `${base === undefined ? 'base.tar' : 'pg_wal.tar'} is missing from ${data}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
   await run('tar', ...tarArguments(join(data, base), into));
@@ -169,7 +169,7 @@ async function combine(chain: Chain, directory: string, options: UnpackOptions):
   for (const stored of chain) {
     inputs.push(await directoryOf(stored, join(options.scratch, stored.backup.id), options));
   }
-  options.onProgress?.(`putting together ${chain.length} backups`);
+  options.onProgress?.(`combining ${chain.length} backups`);
   await runProgram('pg_combinebackup', combineArguments(inputs, directory), {
     ...options,
     isNice: options.isThrowaway === true,
@@ -199,8 +199,8 @@ function requireChain(chain: Chain): void {
     const before = chain[index - 1]?.backup.id ?? null;
     if (isOfDataDirectory(backup.method) && backup.parent === before) continue;
     const message = isOfDataDirectory(backup.method)
-      ? `backup ${backup.id} holds the changes to ${backup.parent ?? 'nothing'}, not to ${before ?? 'nothing'}`
-      : `backup ${backup.id} is a ${backup.method}, not a copy of a data directory`;
+      ? `invalid backup chain: the parent of backup ${backup.id} is ${backup.parent ?? 'none'}, expected ${before ?? 'none'}`
+      : `backup ${backup.id} is a ${backup.method}, not a physical backup`;
     throw new OperatingError('refused', 'ChainBroken', message);
   }
 }

@@ -41,7 +41,7 @@ export async function verifyBackup(id: string, options: VerifyOptions): Promise<
   const lease = await catalogue.lease(id);
   try {
     const [stored] = lease.chain;
-    if (stored === undefined) throw new Error('a lease without a backup');
+    if (stored === undefined) throw new Error('the backup chain to verify is empty');
     const damage = await findDamage(stored, options);
     const found = damage === null ? await findProblem(stored, options) : { problem: damage };
     const verification = { at: new Date().toISOString(), ...found };
@@ -49,7 +49,7 @@ export async function verifyBackup(id: string, options: VerifyOptions): Promise<
     return verification;
   } catch (error) {
     signal.throwIfAborted();
-    throw explainBackupFailure(error, `checking backup ${id}`);
+    throw explainBackupFailure(error, `could not verify backup ${id}`);
   } finally {
     lease.release();
   }
@@ -73,7 +73,7 @@ async function findDamage(
         signal,
       );
       const changed = batch.find(({ path, sha256 }) => found.get(path)?.sha256 !== sha256);
-      if (changed !== undefined) return `${changed.path} is not what was written`;
+      if (changed !== undefined) return `${changed.path} does not match its checksum`;
     } catch (error) {
       // If sha256sum could not start or was killed, the backup may be intact.
       if (!(error instanceof OperatingError) || !error.message.includes(directory)) throw error;
@@ -94,10 +94,10 @@ async function findProblem(
   }
   const { catalogue } = options;
   await requireRoom(catalogue.directory, {
-    what: `unpacking backup ${backup.id} to check it`,
+    what: `could not unpack backup ${backup.id} for verification`,
     where: 'the archive volume',
     bytes: await unpackedBytes(stored),
-    advice: 'Make the volume larger, or let go of old backups',
+    advice: 'Enlarge the volume, or retain fewer backups',
   });
   return await catalogue.within('verify', backup.id, async (into) => {
     await unpackFiles(stored, into, options);
@@ -138,7 +138,7 @@ async function readWal(
     await runProgram('pg_waldump', ['--quiet', path, ...range], options);
   } catch (error) {
     options.signal.throwIfAborted();
-    const where = `WAL of timeline ${timeline} from ${startLsn} to ${end} cannot be read`;
+    const where = `could not read WAL from ${startLsn} to ${end} on timeline ${timeline}`;
     throw new OperatingError('transient', 'ProgramFailed', `${messageOf(error)}\n${where}`, error);
   }
 }

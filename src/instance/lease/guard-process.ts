@@ -110,7 +110,9 @@ class GuardProcess {
     // As long as the manager is still the parent, its PID cannot have been reused.
     if (process.ppid !== this.#managerPid) return;
     process.kill(this.#managerPid, 'SIGKILL');
-    complain('The instance manager hangs: PostgreSQL and the instance manager have been killed');
+    complain(
+      'Killed PostgreSQL and the instance manager because the instance manager was unresponsive',
+    );
   }
 }
 

@@ -140,7 +140,7 @@ class RestartedGuard implements Guard {
       this.#deadlineMs = null;
       this.#child?.stdin.write('here\n');
       this.#options.onKill?.();
-      this.#options.log.error('The lease has ended: the guard has killed PostgreSQL', {
+      this.#options.log.error('The watchdog killed PostgreSQL because the lease expired', {
         lateMs: Number(value),
       });
     }
@@ -150,7 +150,7 @@ class RestartedGuard implements Guard {
     if (this.#isClosed || this.#child === null) return;
     this.#child = null;
     this.#isReady = false;
-    this.#options.log.error('The guard of PostgreSQL has ended: starting it again', how);
+    this.#options.log.error('The PostgreSQL watchdog exited; restarting it', how);
     this.#retry = setTimeout(() => this.#start(), this.#retryMs);
     this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
     this.#options.onEnd();

@@ -177,8 +177,8 @@ export class Heartbeats {
     const hasContact = error === null;
     if (hasContact === this.#hasContact) return;
     this.#hasContact = hasContact;
-    if (hasContact) this.#ports.log.info('In contact with the leader');
-    else this.#ports.log.warn('No leader answers', { error: messageOf(error) });
+    if (hasContact) this.#ports.log.info('Connected to the leading operator');
+    else this.#ports.log.warn('Could not reach the leading operator', { error: messageOf(error) });
   }
 }
 

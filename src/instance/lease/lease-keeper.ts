@@ -183,11 +183,11 @@ export class LeaseKeeper {
     this.#isFencing = true;
     const { log, postgres, guard, onChange, onFence } = this.#ports;
     const because = guard.isAlive
-      ? 'neither a leader nor enough peers have confirmed it in time'
-      : 'its guard is gone';
-    const message = `was stopped as primary: its lease ended, since ${because}`;
+      ? 'neither the leading operator nor enough standbys renewed the lease in time'
+      : 'the watchdog process is not running';
+    const message = `was stopped after losing its lease as primary: ${because}`;
     onFence(guard.isAlive ? 'LeaseEnded' : 'GuardGone', message);
-    log.warn('The lease of the primary ends: PostgreSQL is stopped', { because });
+    log.warn('The primary lost its lease; stopping PostgreSQL', { because });
     const { quitAtMs, killAtMs } = this.#times(contract);
     const lostMs = suspendedMs();
     postgres.fence({ quitAtMs: quitAtMs - lostMs, killAtMs: killAtMs - lostMs }).then(
@@ -199,7 +199,7 @@ export class LeaseKeeper {
       },
       (error: unknown) => {
         // The guard is the only remaining fallback.
-        log.error('The fence has failed', { error: String(error) });
+        log.error('Could not fence PostgreSQL', { error: String(error) });
         this.#isFencing = false;
       },
     );
@@ -226,17 +226,23 @@ export class LeaseKeeper {
         this.#extend(askedAtMs, contract.ttlMs);
         if (!this.#isFailsafe) {
           const { peers: all } = contract;
-          log.warn('No leader answers: going on while enough peers promise to wait', {
-            peers: all,
-            needed: all.length - skipped,
-          });
+          log.warn(
+            'The leading operator is unreachable; continuing as primary while enough standbys extend the lease',
+            {
+              peers: all,
+              needed: all.length - skipped,
+            },
+          );
         }
         this.#isFailsafe = true;
       } else {
-        log.warn('No leader answers, and too few peers promise to wait', { refusals });
+        log.warn(
+          'The leading operator is unreachable, and too few standbys agreed to extend the lease',
+          { refusals },
+        );
       }
     } catch (error) {
-      log.warn('The peers could not be asked', { error: String(error) });
+      log.warn('Could not request a lease extension from the standbys', { error: String(error) });
     } finally {
       this.#isAsking = false;
       this.refresh();

@@ -10,14 +10,14 @@ export function disobedience(
   { cluster, server }: Pick<Identity, 'cluster' | 'server'>,
 ): string | null {
   if (received.cluster !== cluster || received.server !== server) {
-    return `it is for ${received.server} of ${received.cluster}`;
+    return `the assignment is for server ${received.server} of cluster ${received.cluster}`;
   }
   if (obeyed === null) return null;
   if (received.leaderEpoch < obeyed.leaderEpoch) {
-    return `its leader (epoch ${received.leaderEpoch}) was replaced (epoch ${obeyed.leaderEpoch})`;
+    return `the assignment is from a former leading operator (epoch ${received.leaderEpoch}, current epoch ${obeyed.leaderEpoch})`;
   }
   if (received.term < obeyed.term) {
-    return `its term ${received.term} is over (the present one is ${obeyed.term})`;
+    return `the assignment is for an outdated term (term ${received.term}, current term ${obeyed.term})`;
   }
   return null;
 }
@@ -38,7 +38,7 @@ const TASKS: Readonly<Record<Task['kind'], true>> = {
 export function understood(received: Assignment): Assignment {
   const { kind } = received.task;
   if (kind in TASKS) return received;
-  const because = `the operator is of a later version and asks for "${kind}", which this one does not know`;
+  const because = `a newer operator assigned the task "${kind}", which this version of the instance manager does not support`;
   return { ...received, task: { kind: 'wait', because } };
 }
 

@@ -38,7 +38,7 @@ export function recloning(
   if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
   // The data to be replaced is currently set aside by a restore.
   if (marks.restored !== null) return [];
-  return [{ kind: 'reclone', upstream, because: 'it was asked for', requestId }];
+  return [{ kind: 'reclone', upstream, because: 'a user requested a reclone', requestId }];
 }
 
 function asItIs(

@@ -46,22 +46,22 @@ function obstacle({ task, volume, marks }: LocalFacts): Problem | null {
     if (task.kind === 'standby') return foreignUpstream(volume.tag, task.upstream);
     return marks.isHalfRewound ? HALF_REWOUND : null;
   }
-  const message = `to run as ${task.kind}, but the data volume is empty`;
+  const message = `could not start PostgreSQL as a ${task.kind} server: the data volume is empty`;
   return { reason: 'VolumeEmpty', message };
 }
 
 const HALF_REWOUND: Problem = {
   reason: 'RewindCutShort',
   message:
-    'a rewind of this data directory was cut short: it cannot be started. As a standby it would be ' +
-    'cloned again',
+    'could not start PostgreSQL: an interrupted rewind left the data directory unusable. ' +
+    'The server will be recloned if it is assigned the standby role',
 };
 
 function foreignUpstream({ systemIdentifier }: VolumeTag, upstream: Upstream): Problem | null {
   if (systemIdentifier === upstream.systemIdentifier) return null;
   const message =
-    `this data directory has the system identifier ${systemIdentifier}, the upstream ` +
-    `${upstream.server} has ${upstream.systemIdentifier}: it cannot be its standby`;
+    `could not replicate from ${upstream.server}: the local system identifier is ${systemIdentifier}, ` +
+    `but the upstream's is ${upstream.systemIdentifier}`;
   return { reason: 'UpstreamForeign', message };
 }
 

@@ -110,12 +110,12 @@ export async function startAsBefore(
   const isSuspect = error instanceof OperatingError && SETTINGS_BLAMED.includes(error.code);
   const text = isSuspect ? await restoreSettings(directory) : null;
   if (text === null || !isSuspect) throw error;
-  log.warn('PostgreSQL does not start: trying the settings of its last start', {
+  log.warn('Could not start PostgreSQL; retrying with the last working settings', {
     error: error.message,
   });
   // Record the rollback before the server runs, so that it is not mistaken for a successful
   // restart.
-  const message = `${error.message}; it runs with the settings from before`;
+  const message = `${error.message}; the server is running with its previous settings`;
   state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });
   try {
     await startRaised();
@@ -168,5 +168,9 @@ export async function writeCheckedSettings(
 export function settingsOf(state: LocalState): InstanceSettings {
   const settings = state.values.assignment?.settings;
   if (settings !== undefined) return settings;
-  throw new OperatingError('stale', 'NoAssignment', 'there is no assignment yet');
+  throw new OperatingError(
+    'stale',
+    'NoAssignment',
+    'no assignment has been received from the operator yet',
+  );
 }

@@ -84,9 +84,10 @@ export class DeclaredWatch implements Worker {
     const changed = await ensureLogins(machine, logins, passwordOf);
     const problem = declared.problem ?? changed.problem;
     const passwordsChanged = [...declared.passwordsChanged, ...changed.passwordsChanged];
-    if (done.length > 0) log.info('Roles and databases of the cluster file were changed', { done });
+    if (done.length > 0)
+      log.info('Updated roles and databases to match the cluster file', { done });
     if (problem !== null && problem !== state.values.declared?.problem) {
-      log.warn('A role or database of the cluster file was refused', { problem });
+      log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
     }
     state.set({ declared: { of: settings, problem, passwordsChanged } });
   }

@@ -22,7 +22,7 @@ export async function copy(
     return await tablespacesOfUpstream(from, secrets.replication);
   };
   const tablespaces = await looking().catch((error: unknown) => {
-    const attempted = `looking at ${from.server} (${from.host}:${from.port}) before cloning from it`;
+    const attempted = `could not prepare to clone from ${from.server} (${from.host}:${from.port})`;
     throw explainFailure(error, { attempted, otherwise: 'CloneFailed' });
   });
   const write = async (options: FillOptions): Promise<void> => {
@@ -39,7 +39,7 @@ export async function copy(
 /** Fails early, because data created with the wrong major version would have to be discarded. */
 function requireVersion(wanted: number | undefined, present: number): void {
   if (wanted === undefined || wanted === present) return;
-  const text = `the cluster is to have PostgreSQL ${wanted} (spec.postgres.version), and this image has ${present}: build one with it (pgswarm image build --postgres ${wanted}), and name it in spec.image`;
+  const text = `spec.postgres.version requires PostgreSQL ${wanted}, but this image contains PostgreSQL ${present}. Build a matching image (pgswarm image build --postgres ${wanted}) and set it in spec.image`;
   throw new OperatingError('refused', 'VersionMismatch', text);
 }
 

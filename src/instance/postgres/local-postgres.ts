@@ -68,7 +68,7 @@ type Phase = 'stopped' | 'starting' | 'running' | 'stopping';
 type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
 
 const READING = {
-  attempted: 'reading where PostgreSQL had ended (pg_control, and the end of its WAL)',
+  attempted: "could not determine PostgreSQL's final LSN from pg_control and the WAL",
   otherwise: 'ControlDataUnreadable',
 };
 const SHUT_DOWN_POLL_MS = 5;
@@ -171,7 +171,7 @@ export class LocalPostgres {
     if (words === null) return null;
     const { code, message } = explainFailure(
       new OperatingError('transient', 'ProgramFailed', words),
-      { attempted: 'streaming from the upstream', otherwise: 'NotStreaming' },
+      { attempted: 'could not stream WAL from the upstream', otherwise: 'NotStreaming' },
     ) as OperatingError;
     return { reason: code, message };
   }
@@ -264,7 +264,7 @@ export class LocalPostgres {
     if (!postmaster.hasExited) return;
     await this.#ended;
     throw explainFailure(new OperatingError('transient', 'ProgramFailed', this.#messages.ofStart), {
-      attempted: 'starting PostgreSQL',
+      attempted: 'could not start PostgreSQL',
       otherwise: 'StartFailed',
     });
   }
@@ -286,7 +286,7 @@ export class LocalPostgres {
     if (missing === undefined) return;
     const words = `directory "${missing}" does not exist`;
     throw explainFailure(new OperatingError('transient', 'ProgramFailed', words), {
-      attempted: 'replaying CREATE TABLESPACE',
+      attempted: 'could not replay CREATE TABLESPACE',
       otherwise: 'StartFailed',
     });
   }
@@ -310,7 +310,7 @@ export class LocalPostgres {
     const postmaster = this.#postmaster;
     if (postmaster === null) {
       if (this.#stopped !== null) return;
-      const message = 'PostgreSQL does not run, but its control data cannot be read';
+      const message = 'PostgreSQL is not running, and its control data could not be read';
       throw new OperatingError('transient', 'ControlDataUnreadable', message);
     }
     this.#isStopWanted = true;
@@ -325,7 +325,7 @@ export class LocalPostgres {
   async #endSubscribers(): Promise<void> {
     if (this.rare?.logicalSlots.some(({ active }) => active) !== true) return;
     await endSubscribers(this.connection).catch((error: unknown) => {
-      this.#options.log.info('Logical subscribers are still connected', {
+      this.#options.log.info('Could not disconnect logical replication subscribers', {
         error: messageOf(error),
       });
     });
@@ -466,7 +466,9 @@ export class LocalPostgres {
     try {
       await this.inspect();
     } catch (error) {
-      this.#options.log.error('PostgreSQL’s end is not known', { error: messageOf(error) });
+      this.#options.log.error("Could not read PostgreSQL's control data and final LSN", {
+        error: messageOf(error),
+      });
     }
     this.#postmaster = null;
     this.#lastWritten = null;
@@ -495,7 +497,9 @@ export class LocalPostgres {
       this.#options.onChange();
     } catch (error) {
       // The control data is read again after PostgreSQL exits.
-      this.#options.log.debug('The last checkpoint is not known yet', { error: messageOf(error) });
+      this.#options.log.debug('Could not read the shutdown checkpoint yet', {
+        error: messageOf(error),
+      });
     }
   }
 
@@ -507,12 +511,12 @@ export class LocalPostgres {
   #noteCrash(exit: Exit): void {
     this.#crashes = crashesInARow(this.#crashes, performance.now() - this.#readyAtMs);
     this.#options.meter?.crashed();
-    this.#options.log.error('PostgreSQL has ended by itself', { ...exit });
+    this.#options.log.error('PostgreSQL exited unexpectedly', { ...exit });
     // A failed start is reported as a persistent problem, not as an interruption.
     if (this.#readyAtMs === Infinity) return;
     const how = exit.signal === null ? `exit code ${exit.code ?? 0}` : `signal ${exit.signal}`;
     const words = this.#messages.takeCrash() ?? how;
-    this.#options.onInterruption?.('Crashed', `ended by itself: ${words}`);
+    this.#options.onInterruption?.('Crashed', `exited unexpectedly: ${words}`);
   }
 
   #read(entry: LogEntry): void {
@@ -521,8 +525,8 @@ export class LocalPostgres {
     this.#messages.add(entry);
     this.subscriptionWords.add(entry, nowMs);
     if (isNewBeginning(entry)) {
-      const words = this.#messages.takeCrash() ?? 'one of its processes crashed';
-      this.#options.onInterruption?.('SessionsEnded', `ended all sessions: ${words}`);
+      const words = this.#messages.takeCrash() ?? 'a server process crashed';
+      this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${words}`);
     }
     if (isStreamFailure(entry)) this.#streamFailures.add(message, nowMs);
     if (this.#repeated.has(entry, nowMs)) return;

@@ -133,7 +133,8 @@ export class LogicalWatch implements Worker {
       },
     );
     const done = [...published.done, ...subscribed.done];
-    if (done.length > 0) log.info('Publications and subscriptions were changed', { done });
+    if (done.length > 0)
+      log.info('Updated publications and subscriptions to match the cluster file', { done });
     const [problem = null] = [...published.problems, ...subscribed.problems];
     const subscriptions = this.#lasting(subscribed.subscriptions);
     const tables = published.withoutIdentity;

@@ -162,7 +162,7 @@ export class Observer {
         sinceMs: this.#silence?.sinceMs ?? performance.now(),
       };
       if (this.#running !== null && !this.#run.signal.aborted) {
-        this.#log.warn('PostgreSQL does not answer', { error: messageOf(error) });
+        this.#log.warn('Could not query PostgreSQL', { error: messageOf(error) });
       }
       this.#running = null;
       this.#told = '';

@@ -57,6 +57,6 @@ export class ServerMessages {
 
   /** The cause of a failed start. */
   get ofStart(): string {
-    return this.#sinceStart.join('; ') || 'PostgreSQL has ended without saying why';
+    return this.#sinceStart.join('; ') || 'PostgreSQL exited without logging an error';
   }
 }

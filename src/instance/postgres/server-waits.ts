@@ -25,7 +25,7 @@ export async function untilPrimary(connection: LocalConnection, check: () => voi
     check();
     if (row?.is_standby === false) return;
     if (performance.now() > deadlineMs) {
-      const message = `the promotion takes longer than ${PROMOTE_MAX_MS / 1000} s`;
+      const message = `timed out after ${PROMOTE_MAX_MS / 1000} s waiting for the promotion to complete`;
       throw new OperatingError('transient', 'PromotionSlow', message);
     }
     await sleep(PROMOTED_POLL_MS);
@@ -67,7 +67,7 @@ export async function endWalreceiver(directory: string, abort: AbortSignal): Pro
     for (const pid of receivers) if (!told.has(pid)) terminate(pid);
     for (const pid of receivers) told.add(pid);
     if (performance.now() > deadlineMs) {
-      const message = `the walreceiver does not end within ${STREAM_END_MAX_MS / 1000} s`;
+      const message = `timed out after ${STREAM_END_MAX_MS / 1000} s waiting for the WAL receiver to exit`;
       throw new OperatingError('transient', 'StreamGoesOn', message);
     }
     await sleep(POLL_MS, undefined, { signal: abort });

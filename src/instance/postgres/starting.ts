@@ -42,7 +42,9 @@ async function provideTablespacesOf(
     const locations = await tablespacesOfUpstream(upstream, secrets.replication);
     await provideLocations(dataDirectory(environment.dataVolume), locations);
   } catch (error) {
-    log.warn('The tablespaces of the upstream are not known', { error: messageOf(error) });
+    log.warn("Could not create directories for the upstream's tablespaces", {
+      error: messageOf(error),
+    });
   }
 }
 
@@ -60,7 +62,7 @@ async function noteTimeline(
     const path = join(dataDirectory(environment.dataVolume), 'pg_wal', history.file);
     await writeDurably(path, history.text);
   } catch (error) {
-    log.info('The timeline of the upstream is not known yet', { error: messageOf(error) });
+    log.info("Could not fetch the upstream's timeline history", { error: messageOf(error) });
   }
 }
 

@@ -23,10 +23,10 @@ export async function stopPostmaster(
 ): Promise<void> {
   postmaster.signal('SIGINT');
   if (await postmaster.exitsWithin(limits.fastMs)) return;
-  log.warn('PostgreSQL does not stop in time: stopping it at once', { ...limits });
+  log.warn('Fast shutdown timed out; requesting an immediate shutdown', { ...limits });
   postmaster.signal('SIGQUIT');
   if (await postmaster.exitsWithin(limits.immediateMs)) return;
-  log.error('PostgreSQL does not stop: killing all of its processes', { ...limits });
+  log.error('Immediate shutdown timed out; killing all PostgreSQL processes', { ...limits });
   await postmaster.kill();
 }
 
@@ -37,9 +37,9 @@ export async function fencePostmaster(
   log: Log,
 ): Promise<void> {
   if (await stopsBy(quitAtMs, postmaster, 'SIGINT')) return;
-  log.warn('PostgreSQL does not stop in time to be fenced: stopping it at once');
+  log.warn('Fast shutdown timed out during fencing; requesting an immediate shutdown');
   if (await stopsBy(killAtMs, postmaster, 'SIGQUIT')) return;
-  log.error('PostgreSQL does not stop in time to be fenced: killing all of its processes');
+  log.error('Immediate shutdown timed out during fencing; killing all PostgreSQL processes');
   await postmaster.kill();
 }
 
@@ -76,7 +76,7 @@ export class Fences {
 
   throwIfAnySince(count: number): void {
     if (count === this.#count && this.#underWay === 0) return;
-    const message = 'PostgreSQL was fenced: what was under way is broken off';
+    const message = 'the operation was aborted because PostgreSQL was fenced';
     throw new OperatingError('stale', 'Fenced', message);
   }
 }

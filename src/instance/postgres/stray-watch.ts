@@ -125,7 +125,7 @@ export class StrayWatch implements Worker {
       (await this.#strayAtStart(followed)) ?? (await strayBefore(replayedLsn, own, followed));
     // The server may have been stopped or promoted during the comparison.
     if (strayLsn === null || this.#options.postgres.report.state !== 'standby') return;
-    log.warn('It has replayed WAL that its upstream never wrote', {
+    log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,
       strayLsn,
     });

@@ -63,7 +63,7 @@ export class Summaries implements Worker {
     this.#isPromoting = true;
     this.#letSleep();
     const pid = await this.#prepare().catch((error: unknown) => {
-      this.#options.log.warn('The WAL summarizer cannot be seen', { error: messageOf(error) });
+      this.#options.log.warn('Could not query the WAL summarizer', { error: messageOf(error) });
       return null;
     });
     const waking = setInterval(() => wake(pid), WAKE_EVERY_MS);
@@ -91,7 +91,7 @@ export class Summaries implements Worker {
       wake(summarizer.pid);
       await sleep(CATCH_UP_POLL_MS);
     }
-    await this.#leaveOut('it does not keep up, and a promotion would wait for it');
+    await this.#leaveOut('the WAL summarizer is lagging and would delay the promotion');
     return null;
   }
 
@@ -104,7 +104,8 @@ export class Summaries implements Worker {
   async run(): Promise<void> {
     const [before, now] = [this.#before, await this.#look()];
     wake(now.pid);
-    if (before !== null && isStuck(before, now)) await this.#leaveOut('it reads no more WAL');
+    if (before !== null && isStuck(before, now))
+      await this.#leaveOut('the WAL summarizer has stalled');
     else if (!now.isOn && mayBegin(now)) await this.#takeIn();
     this.#before = now;
   }
@@ -112,7 +113,7 @@ export class Summaries implements Worker {
   async #look(): Promise<Summarizer> {
     const { connection } = this.#options.postgres;
     const [row] = await connection.query<Summarizer>(SUMMARIZER, { timeoutMs: QUERY_MAX_MS });
-    if (row === undefined) throw new Error('no row about the WAL summarizer');
+    if (row === undefined) throw new Error('the WAL summarizer status query returned no rows');
     return row;
   }
 
@@ -121,7 +122,9 @@ export class Summaries implements Worker {
    */
   async #leaveOut(because: string): Promise<void> {
     const { directory, log, postgres } = this.#options;
-    log.warn('WAL is not summarized for now: the next backup must be a full one', { because });
+    log.warn('WAL summarization is temporarily disabled; the next backup must be a full backup', {
+      because,
+    });
     await writeDurably(join(directory, SUMMARIES_FILE), renderSummaries(true));
     await postgres.reload();
     await postgres.untilSetting('summarize_wal', 'off');
@@ -134,7 +137,7 @@ export class Summaries implements Worker {
     if ((await readText(path)) === renderSummaries(false)) return;
     await writeDurably(path, renderSummaries(false));
     await postgres.reload();
-    log.info('WAL is summarized again');
+    log.info('WAL summarization re-enabled');
   }
 }
 

@@ -47,7 +47,7 @@ export class SuperuserAccess {
       await connection.query(text, { timeoutMs: TIMEOUT_MS });
     try {
       if ((await ask('select where pg_is_in_recovery()')).length > 0) {
-        const message = 'This server is a standby; the primary gives superusers their login.';
+        const message = 'This server is a standby. Only the primary can grant a superuser login.';
         throw new OperatingError('transient', 'NotPrimary', message);
       }
       const isThere = await ask(`select from pg_roles where rolname = '${SUPERUSER_ROLE}'`);
@@ -60,7 +60,7 @@ export class SuperuserAccess {
           connection limit -1 password '${verifier}' valid until '${end.at}'`,
       );
       await this.#admit();
-      log.warn('A person may log in as superuser for ten minutes', { by });
+      log.warn('Granted a temporary superuser login, valid for ten minutes', { by });
     } finally {
       connection.close();
     }

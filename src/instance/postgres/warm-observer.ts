@@ -66,7 +66,7 @@ export class WarmObserver {
         freeBytes: bavail * bsize,
       };
     } catch (error) {
-      log.warn('The control data of the warm standby cannot be read', { error: messageOf(error) });
+      log.warn("Could not read the warm standby's control data", { error: messageOf(error) });
       this.#report = null;
     }
     onChange();

@@ -104,7 +104,7 @@ export async function strayOf(
     state.set({ marks: await readMarks(dataVolume) });
     return strayLsn;
   } catch (error) {
-    log.warn('The WAL could not be compared with the upstream', { error: messageOf(error) });
+    log.warn('Could not compare WAL with the upstream', { error: messageOf(error) });
     return null;
   }
 }
@@ -125,7 +125,7 @@ export async function readOwnWal({
   const walDirectory = join(dataDirectory(environment.dataVolume), 'pg_wal');
   const { report } = postgres;
   if (report.state !== 'stopped' || report.control === null) {
-    const message = 'the control data of the data directory is not known';
+    const message = "the data directory's control data is unavailable";
     throw new OperatingError('stale', 'ControlDataUnreadable', message);
   }
   const { timeline } = report.control;
@@ -181,9 +181,9 @@ async function goesBeyond(
 function refuseAhead({ control }: OwnWal, { lsn }: UpstreamSeen, { server }: Upstream): void {
   if (compareLsn(control.endLsn, lsn) <= 0) return;
   const message =
-    `this server's WAL goes on to ${control.endLsn}, that of its primary ${server} only to ${lsn}, on ` +
-    `the same timeline: ${server} has lost WAL. Decide which of the two is right; to give up this ` +
-    'one, have its data replaced: pgswarm reclone … --replace-data';
+    `this server is ahead of its primary ${server} on the same timeline (LSN ${control.endLsn} versus ${lsn}), ` +
+    `which means that ${server} has lost WAL. Decide which server's data to keep. ` +
+    "To discard this server's data, run: pgswarm reclone … --replace-data";
   throw new OperatingError('refused', 'AheadOfUpstream', message);
 }
 
@@ -193,8 +193,8 @@ function refuseAhead({ control }: OwnWal, { lsn }: UpstreamSeen, { server }: Ups
  */
 function unrelated({ server }: Upstream): OperatingError {
   const message =
-    `no timeline of this server is one of ${server}'s: where they parted is not known. Compare the ` +
-    '*.history files in pg_wal of both; to give up this copy, have it replaced: ' +
+    `could not find the point of divergence: this server and ${server} have no common timeline. ` +
+    "Compare the *.history files in pg_wal on both servers. To discard this server's data, run: " +
     'pgswarm reclone … --replace-data';
   return new OperatingError('refused', 'NoCommonTimeline', message);
 }
@@ -204,7 +204,7 @@ async function lookAt(upstream: Upstream, password: string): Promise<UpstreamSee
     return await lookAtUpstream(upstream, password);
   } catch (error) {
     const { server, host, port } = upstream;
-    const attempted = `looking at ${server} (${host}:${port}) before following it`;
+    const attempted = `could not query upstream ${server} (${host}:${port})`;
     throw explainFailure(error, { attempted, otherwise: 'UpstreamUnreachable' });
   }
 }

@@ -24,8 +24,9 @@ export async function requireRoom(volume: string, wanted: RoomWanted): Promise<v
   const neededBytes = wanted.bytes + SPARE_BYTES;
   if (freeBytes >= neededBytes) return;
   const message =
-    `${wanted.what} needs about ${megabytes(neededBytes)} MB on the data volume, ` +
-    `${megabytes(freeBytes)} MB are free: nothing was changed. ${wanted.advice}`;
+    `${wanted.what}: not enough disk space on the data volume ` +
+    `(about ${megabytes(neededBytes)} MB required, ${megabytes(freeBytes)} MB free). ` +
+    `Nothing was changed. ${wanted.advice}`;
   throw new OperatingError('refused', wanted.reason, message);
 }
 

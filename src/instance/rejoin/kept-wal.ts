@@ -91,9 +91,9 @@ async function writeFolder(
   const parts = ends.flatMap((end) => segmentsOf(end, source.segmentBytes));
   await requireRoom(volume, {
     reason: 'NoRoomToKeepWal',
-    what: `putting aside WAL that only this server has (${divergence.transactions} transactions)`,
+    what: `could not save the diverged WAL that exists only on this server (${divergence.transactions} transactions)`,
     bytes: parts.reduce((sum, { usedBytes }) => sum + usedBytes, 0),
-    advice: 'Free disk space on it',
+    advice: 'Free up disk space on the volume',
   });
   const folder = divergedFolder(volume);
   const unfinished = join(folder, UNFINISHED);

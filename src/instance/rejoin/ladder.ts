@@ -93,24 +93,24 @@ export function afterComparison(before: Rejoin, standing: Standing): Rejoin {
 }
 
 function againstStart({ upstream, isHalfRewound, standing }: LadderFacts): string | null {
-  if (isHalfRewound) return 'a rewind was cut short, so that the data directory cannot be started';
+  if (isHalfRewound) return 'an interrupted rewind left the data directory unusable';
   switch (standing.kind) {
     case 'aligned':
       return null;
     case 'diverged': {
       const { timeline, endLsn } = standing.fork;
-      return `its WAL goes on beyond ${endLsn}, where ${upstream} left timeline ${timeline}`;
+      return `the local WAL extends past ${endLsn}, where ${upstream} forked from timeline ${timeline}`;
     }
     case 'stray':
-      return `from ${standing.fromLsn} on it has replayed WAL that ${upstream} never wrote`;
+      return `this server has replayed WAL that ${upstream} never wrote, starting at ${standing.fromLsn}`;
     case 'outrun':
-      return `${upstream} does not have the WAL segment ${standing.segment} any more`;
+      return `${upstream} has already removed WAL segment ${standing.segment}`;
   }
 }
 
 function againstRewind({ isHalfRewound, standing }: LadderFacts): string | null {
-  if (isHalfRewound) return 'it cannot be rewound again either';
-  return standing.kind === 'diverged' ? null : 'a rewind would not change that';
+  if (isHalfRewound) return 'an interrupted rewind cannot be retried';
+  return standing.kind === 'diverged' ? null : 'pg_rewind cannot fix this problem';
 }
 
 /** Ignores the slot, which belongs to this server and does not identify the upstream. */

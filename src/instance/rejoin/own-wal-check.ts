@@ -21,7 +21,7 @@ export async function clearLeftOverWal(
 ): Promise<void> {
   const segments = await clearLeftOvers(await walOf(performer));
   if (segments.length === 0) return;
-  performer.log.info('WAL of a timeline that was left is cleared', { segments });
+  performer.log.info('Cleared stale WAL left over from a previous timeline', { segments });
 }
 
 /**
@@ -48,7 +48,7 @@ export async function isFitToFollow(
   signal.throwIfAborted();
   if (followed instanceof Error) {
     const fields = { upstream: place.server, error: messageOf(followed) };
-    log.info('The end of the WAL is not compared with the upstream’s yet', fields);
+    log.info('Could not query the upstream; postponing the WAL consistency check', fields);
     const own = (await isFreshCopy(directory)) ? null : await readOwnWal(performer);
     await strays.begin(own === null ? null : { ...own, wal: await walOf(performer) });
     return true;
@@ -66,7 +66,7 @@ async function isFit(
   const own = await readOwnWal(performer);
   const strayLsn = await strayOf(performer, own, followed);
   if (strayLsn !== null) {
-    log.warn('It has replayed WAL that its upstream never wrote', {
+    log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,
       strayLsn,
     });
@@ -77,9 +77,9 @@ async function isFit(
     const replayedLsn = isFresh ? null : own.control.endLsn;
     const wal = await walOf(performer);
     const fromLsn = await clearTail(replayedLsn, { ...own, wal }, followed);
-    if (fromLsn !== null) log.info('WAL that the upstream never wrote is cleared', { fromLsn });
+    if (fromLsn !== null) log.info('Cleared stale WAL that the upstream never wrote', { fromLsn });
   } catch (error) {
-    log.warn('The end of the WAL could not be compared', { error: messageOf(error) });
+    log.warn('Could not compare the last WAL page with the upstream', { error: messageOf(error) });
   }
   return true;
 }
@@ -87,7 +87,9 @@ async function isFit(
 /** Returns the result, or an Error on failure or timeout. */
 async function answerOf<T>(answer: Promise<T>, limit: AbortSignal): Promise<T | Error> {
   const late = new Promise<Error>((resolve) => {
-    limit.addEventListener('abort', () => resolve(new Error('no answer in time')), { once: true });
+    limit.addEventListener('abort', () => resolve(new Error('the request timed out')), {
+      once: true,
+    });
   });
   const failed = (error: unknown): Error => new Error(messageOf(error), { cause: error });
   return await Promise.race([answer.catch(failed), late]);

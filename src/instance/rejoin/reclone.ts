@@ -74,7 +74,7 @@ async function standingOf(
     return await standingTo(performer, upstream, null, signal);
   } catch (error) {
     if (requestId === undefined || signal.aborted) throw error;
-    performer.log.warn('What the data had that is replaced is not known', {
+    performer.log.warn('Could not check for diverged WAL; continuing with the requested reclone', {
       error: messageOf(error),
     });
     await performer.postgres.stop(STOP_LIMITS).catch(unlessEnded);
@@ -98,8 +98,8 @@ async function refuseSecondOldCopy({
   const { marks } = state.values;
   if (!marks.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume)))) return;
   const message =
-    'the data volume holds an old copy in pgdata.old already, and pgdata was primary since: ' +
-    'nothing was changed. Look at both; remove pgdata.old when it is not needed';
+    'could not reclone: the data volume already contains an earlier copy in pgdata.old, and the server has run as primary since that copy was replaced. ' +
+    'Nothing was changed. Inspect pgdata and pgdata.old, and remove pgdata.old if it is no longer needed';
   throw new OperatingError('refused', 'OldCopyInTheWay', message);
 }
 
@@ -111,10 +111,10 @@ async function requireRoomToReclone(
   const { dataBytes } = await sizeOfUpstream(upstream, secrets.replication);
   await requireRoom(dataVolume, {
     reason: 'NoRoomToReclone',
-    what: `cloning ${server} again from ${upstream.server}, beside its old copy,`,
+    what: `could not reclone ${server} from ${upstream.server} while keeping the existing data`,
     bytes: dataBytes * GROWTH,
     advice:
-      'Free disk space on it; or give up the old copy: empty the volume and run ' +
+      'Free up disk space on the volume. Alternatively, to discard the existing data, empty the volume and run ' +
       `pgswarm reclone ${cluster} ${server}`,
   });
 }

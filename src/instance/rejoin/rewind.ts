@@ -43,7 +43,7 @@ export async function rewind(
 ): Promise<void> {
   const { environment, machine, postgres, secrets, state } = performer;
   const directory = dataDirectory(environment.dataVolume);
-  const what = `rewinding to ${upstream.server}`;
+  const what = `rewinding to follow ${upstream.server}`;
   state.set({ busy: `${what}: ${because}` });
   try {
     // Compare again, because the upstream may have been replaced while this action was waiting.
@@ -126,7 +126,7 @@ async function stopInOrder({
   const { report } = postgres;
   if (report.state !== 'stopped' || report.control?.clusterState.startsWith('shut down')) return;
   const directory = dataDirectory(environment.dataVolume);
-  state.set({ busy: 'crash recovery before a rewind' });
+  state.set({ busy: 'running crash recovery before a rewind' });
   await removeLeftOverLock(directory);
   await recoverAlone(directory, environment.binDirectory);
 }
@@ -145,9 +145,9 @@ async function requireRoomToRewind(
   ];
   await requireRoom(dataVolume, {
     reason: 'NoRoomToRewind',
-    what: `rewinding to ${upstream.server}`,
+    what: `could not rewind to follow ${upstream.server}`,
     bytes: walBytes + Math.max(dataBytes - baseBytes - tablespaceBytes, 0),
-    advice: 'Free disk space on it',
+    advice: 'Free up disk space on the volume',
   });
 }
 

@@ -12,7 +12,7 @@ export async function settle(
   const { dataVolume } = environment;
   state.set({ rejoin: null });
   if (!state.values.marks.hasOldCopy) return;
-  state.set({ busy: 'removing the copy from before the re-clone' });
+  state.set({ busy: 'removing the old data directory after a reclone' });
   try {
     await removeOldCopy(dataVolume, signal);
   } finally {

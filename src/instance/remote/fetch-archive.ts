@@ -37,7 +37,7 @@ const LISTING_FRESH_MS = 5000;
 const LOGGED_MAX = 10;
 
 export async function fetchArchive(order: RestoreOrder, fetching: Fetching): Promise<Fetched> {
-  fetching.onProgress(`looking for ${order.remoteOf ?? ''} off site`);
+  fetching.onProgress(`searching the off-site store for cluster ${order.remoteOf ?? ''}`);
   const startedMs = performance.now();
   const fetched = await fetchWithRetries(order, fetching);
   const isFresh = performance.now() - startedMs < LISTING_FRESH_MS;
@@ -52,7 +52,9 @@ async function fetchWithRetries(order: RestoreOrder, fetching: Fetching): Promis
     furthest = Math.max(furthest, done);
     const percent = Math.floor((100 * done) / total);
     const megabytes = Math.ceil((total * PART_BYTES) / 1024 ** 2);
-    fetching.onProgress(`fetching from off site: ${percent} % of about ${megabytes} MB`);
+    fetching.onProgress(
+      `downloading from the off-site store: ${percent}% of about ${megabytes} MB`,
+    );
   };
   for (let attempt = 1; ; attempt += 1) {
     const before = furthest;
@@ -119,7 +121,7 @@ async function fetchFrom(
     const skipped = readers.flatMap(skippedItems).map(({ problem }) => problem);
     if (skipped.length > 0) {
       const fields = { count: skipped.length, problems: skipped.slice(-LOGGED_MAX) };
-      log.warn('Skipped unreadable or incomplete items in the store', fields);
+      log.warn('Skipped unreadable or incomplete items in the off-site store', fields);
     }
     return { systemIdentifier, end: plan.end, histories: plan.histories };
   }

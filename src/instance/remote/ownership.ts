@@ -58,7 +58,10 @@ export async function requireSameHistory(check: HistoryCheck): Promise<void> {
   }
   // Version 0.2.0 wrote no marker. Its copies are continued unless there is evidence of a conflict.
   if (comparison === 'unknown' && !isOriginal && index.idsIn(OWNER).length > 0) {
-    throw conflict(location, 'its newest WAL could not be matched with the WAL of this cluster');
+    throw conflict(
+      location,
+      "the newest WAL in the store could not be matched with this cluster's WAL",
+    );
   }
 }
 
@@ -155,7 +158,7 @@ const conflict = ({ base }: Location, detail: string): OperatingError =>
   new OperatingError(
     'refused',
     'HistoryConflict',
-    `could not upload to ${base}: the location holds a different history, probably of an earlier cluster with the same name (${detail}). ` +
+    `could not upload to ${base}: the location contains a different WAL history, probably from an earlier cluster with the same name (${detail}). ` +
       'Set a different prefix or volume in archive.remote, or move that folder out of the store',
   );
 

@@ -37,7 +37,7 @@ export async function unpack(chunks: AsyncIterable<Buffer>, directory: string): 
 async function write({ name, type }: Headers, entry: Readable, directory: string): Promise<void> {
   const path = name.replace(/\/$/, '');
   if (!isInnerPath(path)) {
-    const message = `it names ${JSON.stringify(path)}, outside of the backup`;
+    const message = `could not unpack the backup: path ${JSON.stringify(path)} is outside the backup directory`;
     throw new OperatingError('refused', 'RemoteDamaged', message);
   }
   const target = join(directory, path);

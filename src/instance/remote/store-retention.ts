@@ -48,7 +48,7 @@ function catalogueOf({
   localIds,
   work,
 }: RetentionPass): JudgedCatalogue {
-  const problem = 'its off-site copy cannot be decrypted or has no valid description';
+  const problem = 'the off-site copy cannot be decrypted or has invalid metadata';
   return {
     systemIdentifier: archive.systemIdentifier,
     inUse: localIds,
@@ -59,7 +59,11 @@ function catalogueOf({
       }),
     remove: async (id) => {
       if (location.backups.some(({ parent }) => parent === id)) {
-        throw new OperatingError('refused', 'BackupInUse', 'an incremental backup depends on it');
+        throw new OperatingError(
+          'refused',
+          'BackupInUse',
+          'an incremental backup depends on this backup',
+        );
       }
       const runs = [BACKUPS, ABOUT].flatMap((folder) => location.index.runs(folder + id));
       if (await deletions.remove({ runs }, work)) return;

@@ -71,7 +71,9 @@ export async function checkQuery(
     await admit(server, role);
     const printed = (await run(server, 'psql', options, { signal, settings, kind: 'user' })).trim();
     const isGood = printed === expect.trim();
-    const detail = isGood ? printed : `it says ${short(printed)}, expected is ${short(expect)}`;
+    const detail = isGood
+      ? printed
+      : `the query returned ${short(printed)}, expected ${short(expect)}`;
     return { name, isGood, detail };
   } catch (error) {
     signal.throwIfAborted();
@@ -95,7 +97,7 @@ async function runAmcheck(
   databases: number,
   signal: AbortSignal,
 ): Promise<CheckResult> {
-  const name = 'every table and index is whole (pg_amcheck)';
+  const name = 'table and index integrity check (pg_amcheck)';
   try {
     await run(server, 'pg_amcheck', ['--all', '--install-missing'], { signal });
     return { name, isGood: true, detail: `${databases} databases` };
@@ -111,7 +113,7 @@ async function readTables(
   database: string,
   signal: AbortSignal,
 ): Promise<CheckResult> {
-  const name = `every table of ${database} can be read`;
+  const name = `read check of all tables in database ${database}`;
   const troubles: string[] = [];
   const connection = new LocalConnection({ ...server.address, database });
   try {

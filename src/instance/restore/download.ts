@@ -61,10 +61,10 @@ export async function download(
   let done = total - count(backups, segments);
   for (const id of backups) done += (await namesIn(join(folder, 'parts', id))).length;
   await requireRoom(folder, {
-    what: 'downloading the backup and WAL',
+    what: 'could not download the backup and WAL',
     where: 'the archive volume',
     bytes: (total - done) * PART_BYTES,
-    advice: 'Enlarge the volume, or name a different `backup`',
+    advice: 'Enlarge the volume, or specify a different `backup`',
   });
   const advance = (parts: number): void => {
     done = Math.min(done + parts, total);

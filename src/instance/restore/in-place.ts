@@ -33,7 +33,7 @@ const STEPS_MAX = 20;
 export async function readRestoreNote(volume: string): Promise<RestoreNote | null> {
   const text = await readText(join(volume, RESTORE_NAMES.note));
   if (text === null) return null;
-  return withoutVersion(JSON.parse(text) as RestoreNote, `${RESTORE_NAMES.note} cannot be used`);
+  return withoutVersion(JSON.parse(text) as RestoreNote, `could not read ${RESTORE_NAMES.note}`);
 }
 
 /** Completes interrupted steps. Call before any other use of the volume. */
@@ -44,7 +44,9 @@ export async function settleRestore(volume: string): Promise<RestoreNote | null>
     if (step === null) return note;
     await take(volume, step, note);
   }
-  throw new Error(`a restore in place does not come to rest after ${STEPS_MAX} steps`);
+  throw new Error(
+    `the file operations of the in-place restore did not complete within ${STEPS_MAX} steps`,
+  );
 }
 
 /**
@@ -134,7 +136,8 @@ export async function unarchivedWal(dataDirectory: string): Promise<readonly Una
 async function enter(volume: string, phase: RestorePhase): Promise<void> {
   const note = await settleRestore(volume);
   if (note === null) {
-    const message = 'the data volume is not being restored: there is nothing to decide';
+    const message =
+      'could not accept or roll back the restore: no restore is in progress on this data volume';
     throw new OperatingError('refused', 'NotRestoring', message);
   }
   await writeNote(volume, { ...note, phase });

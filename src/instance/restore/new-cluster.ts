@@ -79,7 +79,8 @@ export function restoring(
       await restoreDirectory(order, { ...common, source: environment.sourceVolume });
     } else {
       const { remote: spec } = state.values.assignment?.settings.archive ?? {};
-      if (spec === undefined) throw refused(order, 'RemoteMissing', 'the spec names no place');
+      if (spec === undefined)
+        throw refused(order, 'RemoteMissing', 'spec.archive.remote is not set');
       const { secretsDirectory, remoteVolume: volume } = environment;
       const remote = await openRemote({ spec, secretsDirectory, volume });
       const { end, damaged } = await fetchArchive(order, { ...options, remote, directory, log });
@@ -99,7 +100,7 @@ export function restoring(
 /** Fills an empty directory; its content is durable when this returns. */
 async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions): Promise<void> {
   const { directory, spoolDirectory, binDirectory, signal, log } = options;
-  options.onProgress(`looking into ${describeSource(order)}`);
+  options.onProgress(`scanning ${describeSource(order)} for backups and WAL`);
   const archive = await SourceArchive.find(order, {
     directory: options.source,
     spoolDirectory: join(spoolDirectory, 'wal'),
@@ -111,10 +112,10 @@ async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions)
     { archive, scratch, binDirectory },
     async (records) => await planRestore(order, { archive, catalogue, records }),
   );
-  log.info('Restoring from another cluster’s archive', { source: describeSource(order), ...plan });
+  log.info("Restoring from another cluster's archive", { source: describeSource(order), ...plan });
   try {
     const recovery = await tryEach(plan, { archive, order, options });
-    log.info('Restored', { ...recovery.restoredTo, words: recovery.message });
+    log.info('Restore completed', { ...recovery.restoredTo, words: recovery.message });
     for (const name of STALE_FILES) await rm(join(directory, name), { force: true });
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   } finally {
@@ -138,9 +139,12 @@ async function tryEach(plan: RestorePlan, attempt: Attempt): Promise<Recovery> {
     if (isLast || problem.reason !== 'TargetNotReached') {
       throw refused(attempt.order, problem.reason, problem.message);
     }
-    attempt.options.log.info('An older backup is tried', { backup, because: problem.message });
+    attempt.options.log.info('Retrying the restore with an older backup', {
+      backup,
+      because: problem.message,
+    });
   }
-  throw new Error('a plan without a backup');
+  throw new Error('the restore plan contains no backup');
 }
 
 async function restoreWith(backup: string, plan: RestorePlan, attempt: Attempt): Promise<Recovery> {
@@ -183,19 +187,19 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
   try {
     const version = chain.at(-1)?.backup.postgresVersion ?? '';
     if (parseInt(version, 10) !== machine.majorVersion) {
-      const because = `backup ${id} is of PostgreSQL ${version}, and this is ${machine.majorVersion}: a copy of a data directory fits its own major version only. Use an image of that version, or a dump`;
+      const because = `backup ${id} was taken with PostgreSQL ${version}, but this image contains PostgreSQL ${machine.majorVersion}. A physical backup can be restored only with the same major version. Use a matching image, or load a dump instead`;
       throw refused(order, 'VersionDiffers', because);
     }
     await fillFromBackup(chain, directory, { binDirectory, signal, scratch, onProgress });
-    onProgress(`comparing backup ${id} with its manifest`);
+    onProgress(`verifying backup ${id} against its manifest`);
     const damage = await compareWithManifest(directory, { binDirectory, signal });
     if (damage !== null) {
-      const because = `backup ${id} is not what was written: ${damage}. Name another one under spec.bootstrap.restore.backup`;
+      const because = `backup ${id} is damaged: ${damage}. Specify a different backup in spec.bootstrap.restore.backup`;
       throw refused(order, 'BackupDamaged', because);
     }
     const { segmentBytes } = await readControlFields(directory, binDirectory);
     if (Number(segmentBytes) === SEGMENT_BYTES_DEFAULT) return;
-    const because = `its WAL segments have ${segmentBytes} bytes; only those of 16 MB can be restored`;
+    const because = `the backup uses a WAL segment size of ${segmentBytes} bytes, but only 16 MB segments are supported`;
     throw refused(order, 'SegmentSizeUnknown', because);
   } finally {
     release();
@@ -223,4 +227,4 @@ function recoveryOrder(
 
 const MEGABYTE = 1024 ** 2;
 const words = ({ lsn, at, bytesPerSecond }: RecoveryProgress): string =>
-  `replaying WAL, at ${lsn}${at === null ? '' : ` of ${at}`}, ${Math.round(bytesPerSecond / MEGABYTE)} MB/s`;
+  `replaying WAL at ${lsn}${at === null ? '' : ` (last transaction at ${at})`}, ${Math.round(bytesPerSecond / MEGABYTE)} MB/s`;

@@ -34,7 +34,7 @@ export async function placeStop(request: RestoreRequest, place: Place): Promise<
   }
   if (target.point.kind === 'time' && nowMs !== null && Date.parse(target.point.time) > nowMs) {
     const now = new Date(nowMs).toISOString();
-    const because = `${describeTarget(target)} is in the future: here it is ${now}`;
+    const because = `${describeTarget(target)} is in the future (the current server time is ${now})`;
     return { kind: 'refused', because };
   }
   // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
@@ -72,13 +72,13 @@ function justBefore(
     isExclusive: true,
   };
   const missing = {
-    0: 'nothing was committed in between',
-    1: 'a transaction that was committed in between is not there',
+    0: 'no transactions were committed between these two positions',
+    1: '1 transaction committed between these two positions is not restored',
   }[commits];
   const caveat =
-    `a ${what} was under way there (WAL position ${stop.lsn}), and had destroyed data before it was ` +
-    `committed: it stops just before that, at ${beforeLsn}; ` +
-    (missing ?? `${commits} transactions that were committed in between are not there`);
+    `a ${what} was in progress at the recovery target (LSN ${stop.lsn}) and had already destroyed data, ` +
+    `so recovery stops just before that operation, at ${beforeLsn}; ` +
+    (missing ?? `${commits} transactions committed between these two positions are not restored`);
   return { kind: 'placed', request: { ...request, target }, caveat };
 }
 
@@ -89,8 +89,8 @@ function behindAll(request: RestoreRequest, place: Place): Placed {
   const { untilLsn, hole } = choice.reach;
   const asked = describeTarget(target);
   if (target.point.kind === 'xid' || target.point.kind === 'name') {
-    const what = target.point.kind === 'xid' ? 'ended' : 'made';
-    const because = `${asked} is not in the WAL: it was not ${what} between the first backup and ${untilLsn}`;
+    const what = target.point.kind === 'xid' ? 'completed' : 'created';
+    const because = `${asked} was not found in the WAL: it was not ${what} between the oldest backup and ${untilLsn}`;
     return { kind: 'refused', because };
   }
   if (hole !== null && target.point.kind === 'lsn') {
@@ -98,15 +98,15 @@ function behindAll(request: RestoreRequest, place: Place): Placed {
     return { kind: 'placed', request, caveat, isBehindAll: true };
   }
   if (hole !== null) {
-    const because = `${asked} is not in reach: replay ends at ${untilLsn}, where the archive lacks ${describeRange(hole, segmentBytes)}`;
+    const because = `${asked} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeRange(hole, segmentBytes)}`;
     return { kind: 'refused', because };
   }
   if (target.point.kind === 'time' && completeUntilMs === null) {
     const because =
-      `the archive has no commit after ${asked}, so some before it may be missing, too: ` +
-      'choose latest to restore all that there is';
+      `the archive contains no commit after ${asked}, so earlier commits may also be missing. ` +
+      'Use the recovery target "latest" to replay all archived WAL';
     return { kind: 'refused', because };
   }
-  const caveat = 'nothing was committed after that: all WAL is replayed';
+  const caveat = 'no transactions were committed after the recovery target, so all WAL is replayed';
   return { kind: 'placed', request, caveat, isBehindAll: true };
 }

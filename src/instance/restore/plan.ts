@@ -79,7 +79,7 @@ export async function planRestore(
   const { archive, catalogue } = sources;
   const [contents, { backups }] = [await archive.contents(), await catalogue.list()];
   if (contents === null) {
-    const message = 'the instance manager does not know its database yet: try again';
+    const message = 'the instance manager has not opened the WAL archive yet. Try again later';
     throw new OperatingError('transient', 'NoDatabase', message);
   }
   const evidence = [...(contents.evidence ?? []), ...evidenceOfBackups(backups)];
@@ -153,4 +153,4 @@ const unreachable = (
   because: string,
   code = 'TargetUnreachable',
 ): OperatingError =>
-  new OperatingError('refused', code, `restoring to ${describeTarget(target)}: ${because}`);
+  new OperatingError('refused', code, `could not restore to ${describeTarget(target)}: ${because}`);

@@ -44,9 +44,9 @@ export class Present {
       if (closed === null) return null;
       const { file, atMs } = closed;
       if (await archive.untilArchived(file, ARCHIVED_MAX_MS)) return atMs;
-      log.warn('The newest WAL is not archived yet', { file });
+      log.warn('Timed out waiting for the latest WAL segment to be archived', { file });
     } catch (error) {
-      log.warn('The segment in use cannot be closed', { error: messageOf(error) });
+      log.warn('Could not switch to a new WAL segment', { error: messageOf(error) });
     }
     return null;
   }
@@ -59,7 +59,7 @@ export class Present {
       if (segment === null) throw new Error('this server is not connected to a primary');
       return { timeline: segment.timeline, lsn: segmentEnd(segment.number, segmentBytes) };
     } catch (error) {
-      const message = `could not get the WAL position of the primary: ${messageOf(error)}. Repeat the drill when the primary is running`;
+      const message = `could not get the WAL position of the primary: ${messageOf(error)}. Retry the restore drill when the primary is running`;
       throw new OperatingError('transient', 'PositionUnknown', message, error);
     }
   }

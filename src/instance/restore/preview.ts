@@ -39,7 +39,7 @@ export async function runPreview(
     if (end === 'failed' || end === 'shut down') return outcome;
     onReady(message, outcome);
     await throwaway.ended(signal);
-    const words = 'the PostgreSQL of the preview has ended by itself; its log says why';
+    const words = 'the preview server exited unexpectedly. Check the log for the cause';
     return { ...outcome, problem: { reason: 'PreviewEnded', message: words } };
   } finally {
     await throwaway.remove();

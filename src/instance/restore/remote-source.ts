@@ -45,7 +45,7 @@ export async function withRemoteSource<T>(
 ): Promise<T> {
   const { cluster, room, archive, log, ...place } = options;
   if (spec === undefined) {
-    const message = 'restoring from off site: the spec names no place (archive.remote)';
+    const message = 'could not restore from the off-site store: spec.archive.remote is not set';
     throw new OperatingError('refused', 'RemoteMissing', message);
   }
   const order = { volume: '', remoteOf: cluster, target, backup };
@@ -63,7 +63,7 @@ export async function withRemoteSource<T>(
         damaged,
       });
       if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {
-        const because = `the only usable backups belong to an earlier cluster of this name (database ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
+        const because = `the only usable backups belong to an earlier cluster with the same name (system identifier ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
         throw refused(order, 'SourceEmpty', because);
       }
       if (primary !== null) requirePosition(fetched.end, primary, fetched.histories);

@@ -46,10 +46,10 @@ export async function restoreCopy(
   const onProgress = (words: string): void => state.set({ busy: `restoring: ${words}` });
   try {
     if (state.values.marks.restored === null) {
-      onProgress('archiving what only this server has');
+      onProgress('archiving the remaining WAL');
       await archiveTheRest(performer);
     }
-    onProgress('checking the backup');
+    onProgress('verifying the backup');
     const plan = await restoring.plan(order, signal);
     const backup = plan.backups[0] ?? '';
     // Promote the copy for inspection. A paused recovery would hold the locks of transactions in
@@ -147,7 +147,7 @@ export async function startRestored(
     }
     state.set({ missed: id });
   }
-  const message = `recovery of the copy has ended: ${postgres.lastWords}`;
+  const message = `PostgreSQL exited while recovering the restored data: ${postgres.lastWords}`;
   throw new OperatingError('transient', 'RecoveryEnded', message);
 }
 
@@ -199,8 +199,8 @@ async function archiveTheRest({
     if (file === null) continue;
     await archive.put(file, path).catch((error: unknown) => {
       const message =
-        `archiving ${name} before the data of ${environment.server} is set aside: ${messageOf(error)}. ` +
-        'Mend the archive volume, or take the restore back';
+        `could not archive ${name} before replacing the data directory of ${environment.server}: ${messageOf(error)}. ` +
+        'Repair the archive volume, or roll back the restore';
       throw new OperatingError('transient', 'ArchiveFailed', message);
     });
   }

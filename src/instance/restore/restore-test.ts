@@ -110,7 +110,7 @@ class Drill {
   #note(result: CheckResult): void {
     this.#report = { ...this.#report, checks: [...this.#report.checks, result] };
     const { name, detail, isGood } = result;
-    if (!isGood) this.fail({ reason: 'CheckFailed', message: `${name}: no, ${detail}` });
+    if (!isGood) this.fail({ reason: 'CheckFailed', message: `${name} failed: ${detail}` });
   }
 
   async #timed<T>(name: keyof DrillReport['durations'], work: () => Promise<T>): Promise<T> {
@@ -129,7 +129,7 @@ const isRunning = ({ end }: Recovery): boolean => end === 'promoted' || end === 
 
 function problemOf(error: unknown): RecoveryProblem {
   const explained = explainFailure(error, {
-    attempted: 'restoring a backup into a copy that is thrown away',
+    attempted: 'could not restore the backup into a temporary server',
     otherwise: 'DrillFailed',
   });
   const reason = explained instanceof OperatingError ? explained.code : 'DrillFailed';

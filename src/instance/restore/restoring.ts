@@ -131,7 +131,10 @@ export class Restoring implements Worker {
   async #choose({ id, target, backup }: RestoreWish): Promise<RestorePlan> {
     const { archive, backups, volume, scratch, binDirectory } = this.#options;
     for (const name of [RESTORE_NAMES.data, RESTORE_NAMES.before]) {
-      await refuseForeignTablespaces(join(volume, name), `restoring to ${describeTarget(target)}`);
+      await refuseForeignTablespaces(
+        join(volume, name),
+        `could not restore to ${describeTarget(target)}`,
+      );
     }
     const catalogue = await backups.catalogue();
     if (this.#found?.id === id) {
@@ -167,7 +170,7 @@ export class Restoring implements Worker {
       );
       await this.#requireRoom(backups[0] ?? '');
       signal.throwIfAborted();
-      const from = `from backup ${backups[0] ?? ''} along timeline ${target.timeline}`;
+      const from = `from backup ${backups[0] ?? ''} on timeline ${target.timeline}`;
       const words = caveat === null ? from : `${from}; ${caveat}`;
       this.#prospect = { id, isPossible: true, words };
     } catch (error) {
@@ -183,10 +186,11 @@ export class Restoring implements Worker {
     const { chain, release } = await catalogue.leaseChain(backup);
     try {
       await requireRoom(this.#options.volume, {
-        what: `restoring backup ${backup}`,
+        what: `could not restore backup ${backup}`,
         where: 'the data volume',
         bytes: await bytesOfChain(chain),
-        advice: 'Free disk space there; or restore it into a new cluster',
+        advice:
+          'Nothing was written. Free up disk space on the volume, or restore the backup into a new cluster',
       });
     } finally {
       release();
@@ -201,7 +205,7 @@ export class Restoring implements Worker {
       timeoutMs: QUERY_MAX_MS,
     });
     const names = invalid.map(({ database }) => database).join(', ');
-    const words = `nobody can open ${names}: a DROP DATABASE was cut short`;
+    const words = `an interrupted DROP DATABASE left these databases invalid and inaccessible: ${names}`;
     return [...(caveat === null ? [] : [caveat]), ...(names === '' ? [] : [words])].join('; ');
   }
 

@@ -58,7 +58,7 @@ export async function refuseForeignFiles(dataDirectory: string): Promise<void> {
   if (map !== '') foreign.push(`tablespace_map: ${map.replaceAll('\n', ', ')}`);
   if (foreign.length === 0) return;
   const message =
-    `the copy keeps files outside of itself (${foreign.join('; ')}), where the original may have ` +
-    'its own: it was not started';
+    `could not start the restored copy: it refers to paths outside its data directory (${foreign.join('; ')}), ` +
+    'which the original server may be using';
   throw new OperatingError('refused', 'ForeignFiles', message);
 }

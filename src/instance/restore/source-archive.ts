@@ -88,7 +88,7 @@ export class SourceArchive {
     const [only, ...others] = found;
     if (only === undefined) throw refused(order, 'NoBackup', noBackup(order, broken));
     if (others.length === 0) return new SourceArchive(only, options);
-    const choice = `it holds backups of ${found.length} databases, with the system identifiers ${found.join(', ')}: name one of the backups under spec.bootstrap.restore.backup. The newest of each: ${newest.join(', ')}`;
+    const choice = `the archive contains backups of ${found.length} database systems (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. The newest backup of each system: ${newest.join(', ')}`;
     throw refused(order, 'SourceAmbiguous', choice);
   }
 
@@ -105,7 +105,7 @@ export class SourceArchive {
       mayDiffer: () => true,
       onCorrupt: (stored, because) => {
         const file = renderStoredFile(stored);
-        log.error('A file of the other cluster’s archive is corrupt', { file, because });
+        log.error("Found a corrupt file in the source cluster's archive", { file, because });
       },
     });
   }
@@ -145,7 +145,7 @@ export class SourceArchive {
         ),
       ...[...this.#store.files()]
         .filter(({ file }) => file.kind !== 'segment')
-        .map(({ file }) => evidenceOfFile(file, `the archive lists ${renderWalFile(file)}`, 0)),
+        .map(({ file }) => evidenceOfFile(file, `the archive contains ${renderWalFile(file)}`, 0)),
     ];
   }
 
@@ -187,7 +187,7 @@ export class SourceArchive {
     await restorer.open();
     const server = await openWalSocket(socket, async (question, gone) =>
       question.verb === 'archive'
-        ? later('another cluster’s archive is only read')
+        ? later("the source cluster's archive is read-only")
         : await restorer.restore(question, gone),
     );
     try {
@@ -232,18 +232,20 @@ const catalogueOf = (systemIdentifier: string, { directory }: SourceOptions): Ba
   BackupCatalogue.view({ volume: directory, systemIdentifier });
 
 const NOT_THERE =
-  'there is no archive in it. Where a node has no volume of that name Docker makes an empty one: ' +
-  'look at `docker volume ls` there, and declare as primary a server on the node that has it';
+  'the volume contains no archive. Docker creates an empty volume if the node has none with that name. ' +
+  'Use `docker volume ls` to find the node that has the archive, and declare a server on that node as the primary';
 
 function noBackup({ backup }: RestoreOrder, broken: readonly BrokenBackup[]): string {
   const named = broken.filter(({ id }) => backup === null || id === backup);
-  const troubles = named.map(({ id, problem }) => `; ${id} cannot be used: ${problem}`).join('');
+  const troubles = named
+    .map(({ id, problem }) => `; backup ${id} is unusable: ${problem}`)
+    .join('');
   return backup === null
-    ? `it holds no base backup that can be used${troubles}`
-    : `it holds no base backup ${backup} that can be used${troubles}`;
+    ? `the archive contains no usable base backup${troubles}`
+    : `the archive contains no usable base backup with ID ${backup}${troubles}`;
 }
 
 export function refused(order: RestoreOrder, code: string, because: string): OperatingError {
-  const place = order.remoteOf === undefined ? `the volume ${order.volume}` : describeSource(order);
-  return new OperatingError('refused', code, `restoring from ${place}: ${because}`);
+  const place = order.remoteOf === undefined ? `volume ${order.volume}` : describeSource(order);
+  return new OperatingError('refused', code, `could not restore from ${place}: ${because}`);
 }

@@ -177,7 +177,7 @@ export class Throwaway {
     await rm(socketDirectory, { recursive: true, force: true });
     const { clusterState } = await readControlFields(scratch.dataDirectory, binDirectory);
     if (clusterState === 'shut down') return;
-    const message = `what was restored could not be stopped in order: it is ${clusterState}`;
+    const message = `could not shut down the restored server cleanly: its database cluster state is "${clusterState}"`;
     throw new OperatingError('transient', 'StopFailed', message);
   }
 
@@ -279,7 +279,7 @@ export class Throwaway {
       const [row] = await this.connection.query<RecoveryRow>(OBSERVE_RECOVERY, query);
       return row ?? null;
     } catch (error) {
-      this.#options.log.debug('The throwaway does not answer', { error: messageOf(error) });
+      this.#options.log.debug('Could not query the temporary server', { error: messageOf(error) });
       return null;
     }
   }
@@ -309,7 +309,7 @@ export class Throwaway {
     if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
     const words = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
     const explained = explainFailure(words, {
-      attempted: 'replaying WAL on a copy',
+      attempted: 'could not replay WAL on the restored copy',
       otherwise: 'RecoveryFailed',
     }) as OperatingError;
     const { code: reason, message } = explained;

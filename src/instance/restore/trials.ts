@@ -78,7 +78,9 @@ export class TrialRestores {
     this.#options = options;
     // Delete the leftovers of an earlier process in the background, without delaying startup.
     this.#last = clearScratch(scratchFolder(options.volume)).catch((error: unknown) => {
-      options.log.warn('A copy could not be thrown away', { error: messageOf(error) });
+      options.log.warn('Could not remove a leftover temporary database copy', {
+        error: messageOf(error),
+      });
     });
   }
 
@@ -93,7 +95,7 @@ export class TrialRestores {
 
   obey(order: TrialOrder | null, settings: InstanceSettings): void {
     if (order?.id === this.#underWay?.order.id) return;
-    this.giveWay('it is not wanted any more');
+    this.giveWay('the request was cancelled');
     if (order === null || this.#work?.id === order.id) return;
     const underWay = {
       order,
@@ -102,7 +104,7 @@ export class TrialRestores {
       damaged: new Map<string, Part>(),
     };
     this.#underWay = underWay;
-    this.#say(order, { state: 'running', words: 'it begins' });
+    this.#say(order, { state: 'running', words: 'starting' });
     this.#last = this.#last.then(async () => await this.#carryOut(underWay));
   }
 
@@ -116,7 +118,7 @@ export class TrialRestores {
 
   /** Aborts the current restore and waits for its cleanup. */
   async close(): Promise<void> {
-    this.giveWay('the instance manager is to end');
+    this.giveWay('the instance manager is shutting down');
     await this.#last;
   }
 
@@ -124,13 +126,13 @@ export class TrialRestores {
     const { log } = this.#options;
     const { order, abort } = underWay;
     const { id, kind } = order;
-    log.info('A restore on a copy begins', { id, kind });
+    log.info('Restore drill or preview started', { id, kind });
     const outcome = await this.#outcomeOf(underWay).catch((error: unknown): TrialOutcome => {
       const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
       return { backup: null, restoredTo: null, durations: NO_TIME, problem };
     });
-    const words = outcome.problem?.message ?? `done ${outcomeText(outcome)}`;
-    log.info('A restore on a copy has ended', { id, kind, words });
+    const words = outcome.problem?.message ?? `completed ${outcomeText(outcome)}`;
+    log.info('Restore drill or preview finished', { id, kind, words });
     const damage = underWay.damaged.size === 0 ? {} : { damage: damageReport(underWay.damaged) };
     this.#say(order, { state: 'ended', words, outcome: { ...outcome, ...damage } });
     if (this.#underWay === underWay) this.#underWay = null;
@@ -168,7 +170,8 @@ export class TrialRestores {
   async #primaryPosition({ order, abort }: UnderWay): Promise<WalEnd | null> {
     if (order.kind !== 'drill') return null;
     const present = this.#present;
-    if (present === null) throw new Error('could not start the drill: the server is starting');
+    if (present === null)
+      throw new Error('could not start the restore drill: the server is still starting');
     return await untilCaughtUp(async () => await present.position(), abort.signal);
   }
 
@@ -223,7 +226,7 @@ export class TrialRestores {
       if (outcome.problem?.reason !== 'TargetNotReached') return outcome;
     }
     if (outcome !== null) return outcome;
-    throw new Error('the plan of a restore names no backup');
+    throw new Error('the restore plan contains no backup');
   }
 
   /** Damage can surface at any stage, so every failure leads to a check of the local copies. */
@@ -233,7 +236,10 @@ export class TrialRestores {
   }
 
   async #watchRoom(abort: AbortController): Promise<void> {
-    const trouble = await findRoomTrouble(this.#options.volume, 'restoring a copy');
+    const trouble = await findRoomTrouble(
+      this.#options.volume,
+      'could not restore a temporary database copy',
+    );
     if (trouble !== null) abort.abort(trouble);
   }
 
@@ -244,7 +250,7 @@ export class TrialRestores {
   ): Promise<TrialOutcome> {
     const { signal } = abort;
     const { timeline } = plan.target;
-    const query = { name: 'the query of the spec', database: settings.database };
+    const query = { name: 'the validation query in the cluster file', database: settings.database };
     const { restoredTo, durations, problem } = await runDrill(
       {
         ...this.#recoveryOf(order, { plan, copy }),
@@ -288,7 +294,7 @@ export class TrialRestores {
     const say = this.#telling(order);
     const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
     const { restoreCommand, inspectArchive } = copy;
-    const onProgress: RecoveryOrder['onProgress'] = ({ lsn }) => say(`replayed up to ${lsn}`);
+    const onProgress: RecoveryOrder['onProgress'] = ({ lsn }) => say(`replayed WAL up to ${lsn}`);
     return {
       target,
       walEndsAtLsn,

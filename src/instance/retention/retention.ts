@@ -161,7 +161,11 @@ export class Retention {
     const { wal } = this.#options;
     const here = await wal.retained();
     if (here?.systemIdentifier !== catalogue.systemIdentifier || this.#guidance === null) {
-      throw new OperatingError('transient', 'NoDatabase', 'what to keep is not known yet');
+      throw new OperatingError(
+        'transient',
+        'NoDatabase',
+        'could not apply retention: the WAL archive or the retention policy is not available yet',
+      );
     }
     const { rules } = this.#guidance;
     const listing = await catalogue.list();
@@ -183,14 +187,16 @@ export class Retention {
     if (this.#options.wal.isPaused) return 'archiving is paused';
     const [unread] = broken;
     if (unread !== undefined) {
-      return `backup ${unread.id} cannot be read (${unread.problem}): remove its folder if it is of no use`;
+      return `backup ${unread.id} is unreadable (${unread.problem}). Remove its directory if the backup is no longer needed`;
     }
-    if (performance.now() - atMs > GUIDANCE_MAX_MS) return 'no leader has answered for a minute';
-    if (timeline === null) return 'PostgreSQL neither accepts writes here nor follows the primary';
+    if (performance.now() - atMs > GUIDANCE_MAX_MS)
+      return 'the leading operator has not responded for over a minute';
+    if (timeline === null)
+      return 'this server is neither the primary nor replicating from the primary';
     const newest = newestLineage(histories).timeline;
     return newest === timeline
       ? null
-      : `PostgreSQL is on timeline ${timeline}, but the archive leads to ${newest}`;
+      : `PostgreSQL is on timeline ${timeline}, but the latest timeline in the archive is ${newest}`;
   }
 
   /** Deletes the newest first, so that incremental backups are removed before their parents. */
@@ -206,10 +212,10 @@ export class Retention {
       try {
         await catalogue.remove(id);
         progress();
-        log.info('A backup was thrown away', { id, because });
+        log.info('Deleted an expired backup', { id, because });
       } catch (error) {
         if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
-        log.info('A backup is not thrown away yet', { id, because: error.message });
+        log.info('Postponed the deletion of an expired backup', { id, because: error.message });
       }
     }
   }
@@ -232,13 +238,16 @@ export class Retention {
     const files = await wal.discard(here, floors, signal, progress);
     if (files === 0) return;
     const because = floors.map((each) => each.because);
-    log.info('WAL that no backup needs was thrown away', { files, because });
+    log.info('Deleted archived WAL that is no longer needed by any backup', { files, because });
   }
 
   /** Logs each new obstacle once, and only if a retention rule is configured. */
   #note(obstacle: string | null): string | null {
     const isNew = obstacle !== null && obstacle !== this.#obstacle && this.hasRules;
-    if (isNew) this.#options.log.warn('Nothing of the archive is thrown away', { obstacle });
+    if (isNew)
+      this.#options.log.warn('Retention is suspended; no backups or WAL will be deleted', {
+        obstacle,
+      });
     this.#obstacle = obstacle;
     return obstacle;
   }
@@ -255,5 +264,7 @@ const going =
   (obstacle: string | null) =>
   ({ id, because }: BackupVerdict): readonly [string, string] => [
     id,
-    obstacle === null ? `goes: ${because}` : `would go (${because}), but ${obstacle}`,
+    obstacle === null
+      ? `will be deleted: ${because}`
+      : `expired (${because}), but deletion is suspended because ${obstacle}`,
   ];

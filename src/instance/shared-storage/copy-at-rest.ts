@@ -35,12 +35,12 @@ export async function copyAtRest({
   onProgress,
 }: CopyAtRestOptions): Promise<void> {
   if (!existsSync(from)) {
-    const text = `copying the data: there is none in ${from}. Is the shared storage mounted on this node?`;
+    const text = `could not copy the data directory: ${from} does not exist. Check that the shared storage is mounted on this node.`;
     throw new OperatingError('transient', 'SharedDataMissing', text);
   }
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
     const before = await pictureAtRest(from, signal);
-    onProgress(`copying the data, ${String(Math.round(bytesOf(before) / MEGABYTE))} MB`);
+    onProgress(`copying the data directory (${String(Math.round(bytesOf(before) / MEGABYTE))} MB)`);
     // Use reflinks if the file system supports them (ioctl_ficlone(2)).
     const copied = await run('cp', ['--archive', '--reflink=auto', `${from}/.`, to], signal).then(
       () => true,
@@ -57,7 +57,7 @@ export async function copyAtRest({
     if (isSame) throw copied;
     for (const name of await readdir(to)) await rm(join(to, name), { recursive: true });
   }
-  const text = `copying ${from}: another server still writes there. Make sure that its node is off`;
+  const text = `could not copy ${from}: another server is still writing to it. Make sure that the node of that server is powered off`;
   throw new OperatingError('transient', 'StillWritten', text);
 }
 
@@ -91,7 +91,7 @@ async function pictureOf(directory: string, signal?: AbortSignal): Promise<strin
   const picture = await run('sh', ['-c', script, directory], signal);
   const tablespace = TABLESPACE.exec(picture)?.[1];
   if (tablespace === undefined) return picture;
-  const text = `the data has a tablespace (${tablespace}), and those are not copied on shared storage: move its tables to pg_default`;
+  const text = `the data directory has a tablespace (${tablespace}), but tablespaces are not supported with shared storage. Move its tables to pg_default`;
   throw new OperatingError('refused', 'TablespaceOnSharedStorage', text);
 }
 

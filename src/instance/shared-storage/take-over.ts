@@ -52,7 +52,7 @@ export async function discard({
 }: Using<'environment' | 'log' | 'postgres' | 'state'>): Promise<void> {
   const { dataVolume } = environment;
   await discardData(dataVolume);
-  log.info('Another server has the data: the outdated copy is removed');
+  log.info('Removed the outdated data directory because another server has taken over');
   await postgres.inspect();
   state.set({
     volume: await openVolume(dataVolume, environment),

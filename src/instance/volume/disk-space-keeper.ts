@@ -80,13 +80,13 @@ export class DiskSpaceKeeper implements Worker {
         this.#hasReserve = false;
         this.#calmSinceMs = null;
         if (await giveUpReserve(reserveFile(volume))) {
-          log.warn('The data volume is full: its reserve is given up to start PostgreSQL');
+          log.warn('The data volume is full; released the reserved disk space to start PostgreSQL');
         }
         await this.#look();
       }
       await this.#refuseLoad();
     } catch (error) {
-      log.warn('The disk space of the data volume cannot be looked after', {
+      log.warn('Could not check or free disk space on the data volume', {
         error: messageOf(error),
       });
     }
@@ -115,7 +115,7 @@ export class DiskSpaceKeeper implements Worker {
     const before = this.#room?.stage ?? 'ample';
     this.#room = spaceOf(seen, before);
     if (this.#room.stage === before) return;
-    this.#options.log.warn('The disk space of the data volume has changed', {
+    this.#options.log.warn('The disk space status of the data volume changed', {
       before,
       ...this.#room,
     });
@@ -128,7 +128,7 @@ export class DiskSpaceKeeper implements Worker {
     if (postgres.report.state === 'stopped' || bavail * bsize >= NEEDED_TO_END_BYTES) return false;
     if (!(await giveUpHalf(reserveFile(volume), reserveBytes(blocks * bsize)))) return false;
     this.#hasReserve = false;
-    log.warn('The data volume is full: half of its reserve is given up');
+    log.warn('The data volume is full; released half of the reserved disk space');
     return true;
   }
 
@@ -155,7 +155,7 @@ export class DiskSpaceKeeper implements Worker {
       // Try only once. Rewriting is pointless on a file system that does not allocate the blocks.
       this.#hasReserve = true;
       await makeReserve(path, bytes);
-      this.#options.log.info('A reserve is kept in the data volume', { bytes });
+      this.#options.log.info('Reserved emergency disk space on the data volume', { bytes });
     }
   }
 }

@@ -152,11 +152,15 @@ export async function readVolume(volume: string, owner: VolumeOwner): Promise<Vo
       return tagged(await readText(join(volume, TAG)), owner);
     }
     const foreign = names.filter((name) => !KNOWN.includes(name));
-    if (foreign.length > 0) return { kind: 'foreign', detail: `unknown in it: ${list(foreign)}` };
+    if (foreign.length > 0)
+      return {
+        kind: 'foreign',
+        detail: `the volume contains unrecognized files: ${list(foreign)}`,
+      };
     const rest = [TAG, OLD].filter((name) => names.includes(name));
     const isUnfinished = names.includes(UNFINISHED) && !names.includes(OLD);
     if (rest.length === 0 || isUnfinished) return { kind: 'empty' };
-    const detail = `${rest.join(' and ')} is in it but the data directory ${DATA} is gone`;
+    const detail = `the volume contains ${rest.join(' and ')}, but the data directory ${DATA} is missing`;
     return { kind: 'foreign', detail };
   } catch (error) {
     return { kind: 'unusable', detail: messageOf(error) };
@@ -317,16 +321,17 @@ async function clearUnfinished(volume: string): Promise<void> {
 }
 
 function tagged(text: string | null, owner: VolumeOwner): VolumeReport {
-  if (text === null) return { kind: 'foreign', detail: `${DATA} is in it, but no ${TAG}` };
+  if (text === null)
+    return { kind: 'foreign', detail: `the volume contains ${DATA}, but ${TAG} is missing` };
   const value = parseJson(text);
   const because = whyTooNew(value);
   if (because !== null) return { kind: 'unusable', detail: `${TAG}: ${because}` };
   const tag = parseTag(value);
-  if (tag === null) return { kind: 'foreign', detail: `${TAG} is not readable` };
+  if (tag === null) return { kind: 'foreign', detail: `${TAG} is invalid` };
   if (tag.cluster === owner.cluster && tag.server === owner.server) return { kind: 'tagged', tag };
   const detail =
-    `it belongs to server ${tag.server} of cluster ${tag.cluster}, ` +
-    `expected is the volume of ${owner.server} of ${owner.cluster}`;
+    `the volume belongs to server ${tag.server} of cluster ${tag.cluster}, ` +
+    `not to server ${owner.server} of cluster ${owner.cluster}`;
   return { kind: 'foreign', detail };
 }
 
