@@ -125,8 +125,8 @@ function whyBrokenChain(backup: BaseBackup, backups: readonly BaseBackup[]): str
   const { chain, isWhole } = chainOf(backup, backups);
   if (isWhole) return null;
   const last = chain.at(-1) ?? backup;
-  const builds = last === backup ? '' : `${backup.id} builds on ${last.id}, and `;
-  return `${builds}${last.id} is an increment of ${last.parent ?? ''}, which is not there`;
+  const builds = last === backup ? '' : `backup ${backup.id} depends on ${last.id}, and `;
+  return `${builds}the parent ${last.parent ?? ''} of incremental backup ${last.id} is missing`;
 }
 
 /**
@@ -140,12 +140,12 @@ export function whyElsewhere(
 ): string | null {
   const stretch = wayOf(lineage).find((each) => each.timeline === timeline);
   if (stretch === undefined) {
-    return `${id} was taken on timeline ${timeline}, which does not lead to timeline ${lineage.timeline}`;
+    return `backup ${id} was taken on timeline ${timeline}, which is not an ancestor of timeline ${lineage.timeline}`;
   }
   if (stretch.endLsn === null || compareLsn(stopLsn, stretch.endLsn) <= 0) return null;
   return (
-    `${id} ends at ${stopLsn} on timeline ${timeline}, but timeline ${lineage.timeline} left that ` +
-    `one at ${stretch.endLsn} already`
+    `backup ${id} ends at ${stopLsn} on timeline ${timeline}, but timeline ${lineage.timeline} ` +
+    `forked off earlier, at ${stretch.endLsn}`
   );
 }
 
@@ -171,7 +171,7 @@ function walReach(backup: BaseBackup, onWay: Inventory, contents: ArchiveContent
     const isEnd = highest === undefined;
     if (backup.hasOwnWal) return usable(backup, backup.stopLsn, isEnd ? null : hole);
     const own = describeRange({ ...hole, to: Math.min(hole.to, stop) }, segmentBytes);
-    const because = `${backup.id} itself needs WAL that is missing in the archive: ${own}`;
+    const because = `backup ${backup.id} requires WAL that is missing from the archive: ${own}`;
     return { kind: 'unusable', backup, because };
   }
   return usable(backup, segmentStart(hole.from, segmentBytes), hole);

@@ -154,16 +154,17 @@ const isUnknown = ({ target }: RestoreRequest): boolean =>
 
 function whyNone({ target, backup: id }: RestoreRequest, window: RecoveryWindow): string {
   const newest = window.backups.at(-1);
-  if (newest === undefined) return 'there is no backup in the archive';
+  if (newest === undefined) return 'the archive contains no backup';
   const named = window.backups.find(({ backup }) => backup.id === id);
-  if (id !== null && named === undefined) return `there is no backup ${id} in the archive`;
-  if (named?.kind === 'unusable') return `${id ?? ''} cannot be used: ${named.because}`;
-  if (named !== undefined) return `${named.backup.id} ends behind ${describeTarget(target)}`;
+  if (id !== null && named === undefined) return `backup ${id} does not exist in the archive`;
+  if (named?.kind === 'unusable') return `could not use backup ${id ?? ''}: ${named.because}`;
+  if (named !== undefined)
+    return `backup ${named.backup.id} ends after the recovery target (${describeTarget(target)})`;
   if (window.earliest !== null) {
-    return `${describeTarget(target)} is before the first usable backup`;
+    return `the recovery target (${describeTarget(target)}) is before the end of the oldest usable backup`;
   }
   const because = newest.kind === 'unusable' ? newest.because : '';
-  return `no backup leads to timeline ${window.timeline}; of the newest one: ${because}`;
+  return `no backup can be recovered to timeline ${window.timeline}; the newest is unusable because ${because}`;
 }
 
 type Verdict =
@@ -183,7 +184,10 @@ function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived
   const { point } = target;
   const asked = describeTarget(target);
   const end = describeEnd(reach, around.archive);
-  const unreachable = { kind: 'unreachable', because: `${asked} is not in reach: ${end}` } as const;
+  const unreachable = {
+    kind: 'unreachable',
+    because: `the recovery target (${asked}) is unreachable: ${end}`,
+  } as const;
   switch (point.kind) {
     case 'immediate':
       return reachable();
@@ -195,16 +199,16 @@ function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived
     case 'time':
       if (isBehind(Date.parse(point.time), untilLsn, around)) return unreachable;
       if (isBefore(Date.parse(point.time), untilLsn, around)) return reachable();
-      return reachable(`whether ${asked} is in reach is not known: ${end}`);
+      return reachable(`the recovery target (${asked}) may be unreachable: ${end}`);
     case 'xid':
     case 'name':
-      return reachable(`whether ${asked} is in reach is not known: ${end}`);
+      return reachable(`the recovery target (${asked}) may be unreachable: ${end}`);
   }
 }
 
 function describeEnd({ untilLsn, hole }: UsableBackup, { segmentBytes }: ArchiveContents): string {
-  if (hole === null) return `the archive's WAL ends at ${untilLsn}`;
-  return `replay ends at ${untilLsn}, where the archive lacks ${describeRange(hole, segmentBytes)}`;
+  if (hole === null) return `the archived WAL ends at ${untilLsn}`;
+  return `replay ends at ${untilLsn} because the archive is missing ${describeRange(hole, segmentBytes)}`;
 }
 
 /** Whether the WAL had certainly passed `lsn` by `atMs`. */
@@ -241,16 +245,16 @@ export function describeWindow(
   { segmentBytes }: ArchiveContents,
 ): string {
   if (earliest === null || latestLsn === null) {
-    return `No point of timeline ${timeline} can be reached`;
+    return `No point on timeline ${timeline} is recoverable`;
   }
   const moment = (atMs: number): string => new Date(atMs).toISOString();
   const holes = gaps.map(
     ({ fromLsn, toLsn, toMs, hole }) =>
-      `; between ${fromLsn} and ${toLsn} (${moment(toMs)}) there is a hole: ` +
-      `the archive lacks ${describeRange(hole, segmentBytes)}`,
+      `; there is a gap between ${fromLsn} and ${toLsn} (${moment(toMs)}) because ` +
+      `the archive is missing ${describeRange(hole, segmentBytes)}`,
   );
   return (
-    `On timeline ${timeline} the earliest point is ${earliest.lsn} (${moment(earliest.atMs)}), ` +
-    `the last is ${latestLsn}${holes.join('')}`
+    `The recovery window on timeline ${timeline} starts at ${earliest.lsn} (${moment(earliest.atMs)}) ` +
+    `and ends at ${latestLsn}${holes.join('')}`
   );
 }

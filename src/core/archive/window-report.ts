@@ -100,12 +100,12 @@ function gapsInWords({ gaps, hole }: RecoveryWindow, segmentBytes: number): stri
   const missing = (range: SegmentRange): string => `missing: ${describeRange(range, segmentBytes)}`;
   const words = gaps.map(
     ({ fromLsn, toLsn, hole: range }) =>
-      `nothing leads to what is between ${fromLsn} and ${toLsn} (${missing(range)})`,
+      `points between ${fromLsn} and ${toLsn} are not recoverable (${missing(range)})`,
   );
-  if (hole !== null) words.push(`nothing leads further (${missing(hole)})`);
+  if (hole !== null) words.push(`later points are not recoverable (${missing(hole)})`);
   if (words.length === 0) return null;
   const told = words.slice(-GAPS_TOLD_MAX).join('; ');
-  return words.length > GAPS_TOLD_MAX ? `${words.length} gaps; the last ones: ${told}` : told;
+  return words.length > GAPS_TOLD_MAX ? `${words.length} gaps, most recently: ${told}` : told;
 }
 
 /** Prefers the highest timeline, then windows without gaps, then the highest end LSN. */

@@ -69,7 +69,7 @@ function reachOn(
   timeline: number,
 ): readonly BackupReach[] {
   if (lineage !== null) return reachOf(contents, lineage);
-  const because = `the way to timeline ${timeline} is not known: there is no ${historyFile(timeline)} in the archive`;
+  const because = `the history of timeline ${timeline} is unknown: ${historyFile(timeline)} is missing from the archive`;
   return contents.backups.map((backup) => ({ kind: 'unusable', backup, because }));
 }
 

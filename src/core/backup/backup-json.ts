@@ -38,13 +38,13 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
 /** Returns the backup, or an error message. */
 export function parseBackup(text: string): Backup | string {
   const value = parseObject<Backup>(text);
-  if (value === null) return 'it is not JSON';
+  if (value === null) return 'invalid JSON';
   const because = whyTooNew(value);
   if (because !== null) return because;
   const fields = Object.keys(CHECKS) as (keyof Backup)[];
   const wrong = fields.filter((field) => !CHECKS[field](value[field]));
   return wrong.length > 0
-    ? `it has no usable ${wrong.join(', ')}`
+    ? `missing or invalid fields: ${wrong.join(', ')}`
     : withoutVersion(value as unknown as Backup, '');
 }
 

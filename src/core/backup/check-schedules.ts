@@ -18,7 +18,7 @@ export function checkSchedules(spec: SpecDraft): Finding[] {
     ...checkTime(at, drill),
     ...checkServer(at, drill, names),
     ...(drill.remote === true && (archive === undefined || !('remote' in archive))
-      ? [errorAt(`${at}.remote`, NO_COPIES, 'write `archive.remote`, or `remote: false`')]
+      ? [errorAt(`${at}.remote`, NO_COPIES, 'configure `archive.remote`, or set `remote: false`')]
       : []),
   ];
   const ofSchedules = (backup?.schedules ?? []).flatMap((schedule, index) => {
@@ -34,7 +34,7 @@ export function checkSchedules(spec: SpecDraft): Finding[] {
   return [...ofSchedules, ...findings];
 }
 
-const NO_COPIES = 'there is no copy off site: the file names no place for it';
+const NO_COPIES = 'an off-site restore drill requires an off-site destination';
 
 function checkName(at: string, { name }: ScheduleDraft, first: Map<string, string>): Finding[] {
   if (name === undefined) return [];
@@ -43,8 +43,8 @@ function checkName(at: string, { name }: ScheduleDraft, first: Map<string, strin
     first.set(name, at);
     return [];
   }
-  const message = `there is a schedule ${name} already, at ${twin}`;
-  return [errorAt(`${at}.name`, message, 'give each schedule a name of its own')];
+  const message = `schedule ${name} is already declared at ${twin}`;
+  return [errorAt(`${at}.name`, message, 'give each schedule a unique name')];
 }
 
 function checkTime(
@@ -59,8 +59,8 @@ function checkTime(
       : [
           errorAt(
             `${at}.schedule`,
-            `${quoted(schedule ?? '')} is not a schedule: ${because}`,
-            'write it as in a crontab: "0 2 * * *" is every night at two',
+            `invalid schedule ${quoted(schedule ?? '')}: ${because}`,
+            'use a cron expression, such as "0 2 * * *" for daily at 02:00',
           ),
         ]),
     ...(isKnown
@@ -68,7 +68,7 @@ function checkTime(
       : [
           errorAt(
             `${at}.timeZone`,
-            `there is no time zone ${quoted(timeZone)}`,
+            `unknown time zone ${quoted(timeZone)}`,
             'use an IANA name, such as Europe/Berlin or UTC',
           ),
         ]),
@@ -84,8 +84,8 @@ function checkServer(
   if (server === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(server)) return [];
   const known = [...names].sort().join(', ');
-  const hint = `name one of the servers (${known}), or remove it`;
-  return [errorAt(`${at}.server`, `there is no server ${quoted(server)}`, hint)];
+  const hint = `specify a declared server (${known}), or remove this field`;
+  return [errorAt(`${at}.server`, `unknown server ${quoted(server)}`, hint)];
 }
 
 function checkMethod(
@@ -95,11 +95,11 @@ function checkMethod(
 ): Finding[] {
   if (incremental !== true) return [];
   if (method === 'dump' || method === 'snapshot') {
-    const hint = 'remove it, or write `method: base`';
-    return [errorAt(`${at}.incremental`, `a ${method} is never incremental`, hint)];
+    const hint = 'remove this field, or set `method: base`';
+    return [errorAt(`${at}.incremental`, `a ${method} cannot be incremental`, hint)];
   }
   if (isSummarized) return [];
-  const message = 'WAL is not summarized, so every one of these backups will be full';
-  const hint = 'write `summarize_wal: on` under spec.postgres.parameters';
+  const message = 'WAL summarization is disabled, so this schedule will take full backups';
+  const hint = 'set `summarize_wal: on` under spec.postgres.parameters';
   return [warningAt(`${at}.incremental`, message, hint)];
 }

@@ -43,7 +43,7 @@ interface RawManifest {
 export function parseManifest(text: string): Manifest {
   const { Files: files = [], 'WAL-Ranges': ranges = [] } = JSON.parse(text) as RawManifest;
   const [first, ...others] = ranges;
-  if (first === undefined) throw new Error('the manifest names no WAL');
+  if (first === undefined) throw new Error('the backup manifest contains no WAL range');
   // There are several ranges if a standby switched timelines during the backup.
   const wal = others.reduce<BackupWal>((all, range) => join(all, walOf(range)), walOf(first));
   return {
@@ -60,7 +60,7 @@ export function parseManifest(text: string): Manifest {
 export function walRangesOf(text: string): readonly BackupWal[] {
   const end = text.slice(text.lastIndexOf('"WAL-Ranges"'));
   const list = /^"WAL-Ranges":\s*(\[[^\]]*\])/.exec(end)?.[1];
-  if (list === undefined) throw new Error('the manifest names no WAL');
+  if (list === undefined) throw new Error('the backup manifest contains no WAL range');
   return (JSON.parse(list) as NonNullable<RawManifest['WAL-Ranges']>).map(walOf);
 }
 

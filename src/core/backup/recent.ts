@@ -20,10 +20,10 @@ export function backupTrouble(
   now: string,
 ): BackupTrouble | null {
   if (last !== null && last.problem !== null && last.isCalledOff !== true) {
-    const message = `the last backup, ${last.id} on ${last.server}, has failed at ${last.at}: ${last.problem}`;
+    const message = `the last backup (${last.id} on ${last.server}) failed at ${last.at}: ${last.problem}`;
     return { reason: 'BackupFailed', message };
   }
   const [first] = dueAt.toSorted();
   if (first === undefined || Date.parse(now) - Date.parse(first) < OVERDUE_AFTER_MS) return null;
-  return { reason: 'BackupOverdue', message: `a backup is due since ${first}` };
+  return { reason: 'BackupOverdue', message: `the backup scheduled for ${first} is overdue` };
 }

@@ -27,10 +27,12 @@ export const COUNT_MAX = 1000;
 export function whyNoSchedule(schedule: string): string | null {
   const fields = schedule.trim().split(/\s+/).length;
   if (!schedule.startsWith('@') && fields !== FIELDS) {
-    return `it has ${fields} fields instead of ${FIELDS}: minute, hour, day of the month, month, day of the week`;
+    return `expected ${FIELDS} fields (minute, hour, day of month, month, day of week), but found ${fields}`;
   }
   try {
-    return nextDue({ schedule, timeZone: 'UTC' }, FROM) === null ? 'it is never due' : null;
+    return nextDue({ schedule, timeZone: 'UTC' }, FROM) === null
+      ? 'the expression never matches a date'
+      : null;
   } catch (error) {
     return (error as Error).message.replace(/^Cron\w+: /, '');
   }

@@ -31,12 +31,15 @@ export function parseStoredList(value: unknown): StoredList | string {
   const because = whyTooNew(value);
   if (because !== null) return because;
   const { directories, files } = (value ?? {}) as Partial<Record<keyof StoredList, unknown>>;
-  if (!Array.isArray(directories) || !Array.isArray(files)) return 'it is not a list of files';
-  if (!files.every(isListedFile)) return 'it names a file without its size or its SHA-256';
+  if (!Array.isArray(directories) || !Array.isArray(files))
+    return 'the "directories" or "files" array is missing';
+  if (!files.every(isListedFile))
+    return 'a file entry lacks a valid path, size or SHA-256 checksum';
   const strange = [...files.map(({ path }) => path), ...(directories as readonly unknown[])].find(
     (path) => typeof path !== 'string' || !isInnerPath(path),
   );
-  if (strange !== undefined) return `it names ${JSON.stringify(strange)}, outside of the backup`;
+  if (strange !== undefined)
+    return `path ${JSON.stringify(strange)} is outside the backup directory`;
   return { directories: directories as readonly string[], files };
 }
 
@@ -45,7 +48,7 @@ export function readStoredList(text: string): StoredList | string {
   try {
     return parseStoredList(JSON.parse(text));
   } catch {
-    return 'it is not JSON';
+    return 'invalid JSON';
   }
 }
 

@@ -23,8 +23,8 @@ export function checkEndpoint(
     const owner =
       wanted === undefined || endpoint.nodes !== undefined ? undefined : ports.get(wanted);
     if (owner === undefined) return [];
-    const message = `port ${wanted ?? ''} belongs to ${owner}, and endpoints are on the same nodes`;
-    return [errorAt(`${at}.${path}`, message, 'use another one, such as 6432')];
+    const message = `port ${wanted ?? ''} is already used by ${owner}, and the endpoint runs on the same node`;
+    return [errorAt(`${at}.${path}`, message, 'use a different port, such as 6432')];
   };
   return [
     ...taken('port', port),
@@ -32,12 +32,19 @@ export function checkEndpoint(
     ...servers.flatMap((server, index) => {
       const { length } = endpointServiceName(cluster, server?.name ?? '', 'rw');
       if (length <= SERVICE_NAME_LENGTH_MAX) return [];
-      const message = 'with an endpoint, the names of the cluster and of this server are too long';
-      const hint = `shorten one of them by ${length - SERVICE_NAME_LENGTH_MAX} characters`;
+      const message =
+        "the cluster and server names are too long to form the endpoint's service name";
+      const hint = `shorten the cluster or server name by ${length - SERVICE_NAME_LENGTH_MAX} characters`;
       return [errorAt(`spec.servers[${index}].name`, message, hint)];
     }),
     ...(port === readOnlyPort
-      ? [errorAt(`${at}.readOnlyPort`, 'this is the port for the primary', 'use another one')]
+      ? [
+          errorAt(
+            `${at}.readOnlyPort`,
+            'the read-only port must differ from the read-write port',
+            'use a different port',
+          ),
+        ]
       : []),
     ...(postgres?.hba ?? []).flatMap((line, index) => {
       const { unsupported } = translateHba(line ?? '');

@@ -60,7 +60,10 @@ function routeToPrimary(reports: readonly RouteReport[]): Route {
   const successor = reports.find((each) => each.term > term);
   return successor === undefined
     ? { kind: 'open', to: [primary] }
-    : { kind: 'held', because: `${server} was replaced, and its successor is not there yet` };
+    : {
+        kind: 'held',
+        because: `${server} is no longer the primary, and the new primary is not available yet`,
+      };
 }
 
 const byName = (a: RouteReport, b: RouteReport): number => a.server.localeCompare(b.server);

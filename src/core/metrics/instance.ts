@@ -19,44 +19,50 @@ const REQUEST_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5
 
 /** Gauges read from the instance manager's state at scrape time. */
 export const instanceFamilies = {
-  pgswarm_instance_up: gauge('1 while its PostgreSQL runs and answers.'),
-  pgswarm_instance_healthy: gauge('1 while PostgreSQL runs if it should.'),
-  pgswarm_instance_role: gauge('What PostgreSQL is: 1 for the present role.', 'role'),
-  pgswarm_instance_term: gauge('The term that it obeys.'),
-  pgswarm_instance_timeline: gauge('Timeline of its data.'),
-  pgswarm_instance_wal_position_bytes: gauge(
-    'Where its WAL is: written as a primary, replayed as a standby.',
+  pgswarm_instance_up: gauge('1 if PostgreSQL is running and responding.'),
+  pgswarm_instance_healthy: gauge('1 if PostgreSQL is running or is not expected to run.'),
+  pgswarm_instance_role: gauge('Replication role: 1 for the current role, otherwise 0.', 'role'),
+  pgswarm_instance_term: gauge("Term of the instance manager's current assignment."),
+  pgswarm_instance_timeline: gauge('Current timeline of the server.'),
+  pgswarm_instance_wal_position_bytes: gauge('Write LSN on a primary, or replay LSN on a standby.'),
+  pgswarm_instance_wal_received_position_bytes: gauge(
+    'LSN up to which the standby has received WAL.',
   ),
-  pgswarm_instance_wal_received_position_bytes: gauge('Up to where a standby has received WAL.'),
   pgswarm_instance_lease_left_seconds: gauge(
-    'Time until it may not accept writes any more; absent while it needs no lease.',
+    "Time until the primary's lease expires; absent if the server needs no lease.",
   ),
-  pgswarm_instance_leader_silence_seconds: gauge('Time since a leader has last answered.'),
-  pgswarm_instance_archive_waiting_files: gauge('WAL files that are not archived yet.'),
+  pgswarm_instance_leader_silence_seconds: gauge(
+    'Time since the last response from the leading operator.',
+  ),
+  pgswarm_instance_archive_waiting_files: gauge('Number of WAL files waiting to be archived.'),
 } as const satisfies Families;
 
 /** Counters and histograms, updated as events occur. */
 export const instanceEventFamilies = {
-  pgswarm_instance_postmaster_starts_total: counter('Starts of PostgreSQL.'),
-  pgswarm_instance_postmaster_crashes_total: counter('How often it has ended by itself.'),
+  pgswarm_instance_postmaster_starts_total: counter('Number of times PostgreSQL was started.'),
+  pgswarm_instance_postmaster_crashes_total: counter(
+    'Number of times PostgreSQL exited unexpectedly.',
+  ),
   pgswarm_instance_fences_total: counter(
-    'How often a lease ran out, and PostgreSQL was stopped for it.',
+    'Number of times PostgreSQL was fenced because its lease expired.',
   ),
   pgswarm_instance_interruptions_total: counter(
-    'How often PostgreSQL, or all of its sessions, ended and nobody had asked for it.',
+    'Number of times PostgreSQL or all of its sessions terminated unexpectedly.',
     'reason',
   ),
   pgswarm_instance_archive_duration_seconds: histogram(
-    'WAL files that were stored in the archive: the time until each was safe.',
+    'Time taken to store a WAL file durably in the archive.',
     ARCHIVE_SECONDS,
   ),
-  pgswarm_instance_archived_bytes_total: counter('WAL in them, before compression.'),
-  pgswarm_instance_archive_failures_total: counter('Attempts to archive a file that failed.'),
+  pgswarm_instance_archived_bytes_total: counter('Total size of archived WAL, before compression.'),
+  pgswarm_instance_archive_failures_total: counter('Number of failed attempts to archive a file.'),
   pgswarm_instance_operator_request_duration_seconds: histogram(
-    'Reports that a leader has answered: the time until it had.',
+    'Response time of heartbeats sent to the leading operator.',
     REQUEST_SECONDS,
   ),
-  pgswarm_instance_operator_request_failures_total: counter('Reports that no leader has answered.'),
+  pgswarm_instance_operator_request_failures_total: counter(
+    'Number of heartbeats that received no response from a leading operator.',
+  ),
 } as const satisfies Families;
 
 export interface InstanceSeen {

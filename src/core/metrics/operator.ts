@@ -6,26 +6,26 @@ const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 
 
 /** Gauges read from the operator's state at scrape time. */
 export const operatorFamilies = {
-  pgswarm_operator_leader: gauge('1 for the operator that leads.'),
+  pgswarm_operator_leader: gauge('1 if this operator is the leading operator.'),
   pgswarm_operator_leadership_left_seconds: gauge(
-    'For how long it leads for certain, even if it cannot renew that any more.',
+    "Time until this operator's leadership expires unless it is renewed.",
   ),
-  pgswarm_operator_clusters: gauge('Clusters in its hands.'),
+  pgswarm_operator_clusters: gauge('Number of clusters that this operator manages.'),
 } as const satisfies Families;
 
 /** Counters and histograms, updated as events occur. */
 export const operatorEventFamilies = {
   pgswarm_operator_round_duration_seconds: histogram(
-    'Rounds of all clusters: look, decide, apply.',
+    'Duration of reconciliation rounds across all clusters.',
     ROUND_SECONDS,
   ),
   pgswarm_operator_round_failures_total: counter(
-    'Rounds that ended with an error, by its kind; stale ones are repeated at once.',
+    'Number of failed reconciliation rounds, by error kind. Rounds that used stale data are retried immediately.',
     'kind',
   ),
-  pgswarm_operator_decisions_total: counter('Decisions that were new, by their rule.', 'rule'),
+  pgswarm_operator_decisions_total: counter('Number of new decisions, by rule.', 'rule'),
   pgswarm_operator_store_writes_total: counter(
-    'Writes to Swarm’s store; stale: somebody else has written in between.',
+    'Number of writes to the Swarm store. The outcome `stale` indicates a conflict with a concurrent write.',
     'record',
     'outcome',
   ),

@@ -2,10 +2,12 @@
 import { counter, gauge, type Families } from './family';
 
 export const processFamilies = {
-  process_cpu_seconds_total: counter('Processor time that the process has taken.'),
-  process_start_time_seconds: gauge('When the process was started.'),
-  process_resident_memory_bytes: gauge('Memory that it occupies.'),
-  process_open_fds: gauge('File descriptors that it has open.'),
-  nodejs_heap_size_used_bytes: gauge('Memory that JavaScript objects occupy.'),
-  nodejs_eventloop_active_seconds_total: counter('Time in which its event loop was not idle.'),
+  process_cpu_seconds_total: counter('Total CPU time used by the process.'),
+  process_start_time_seconds: gauge('Start time of the process.'),
+  process_resident_memory_bytes: gauge('Resident memory size of the process.'),
+  process_open_fds: gauge('Number of open file descriptors.'),
+  nodejs_heap_size_used_bytes: gauge('Heap memory used by JavaScript objects.'),
+  nodejs_eventloop_active_seconds_total: counter(
+    'Total time during which the event loop was active.',
+  ),
 } as const satisfies Families;

@@ -15,62 +15,69 @@ import {
 const LABELS = ['cluster', 'server'] as const;
 
 export const serverFamilies = {
-  pgswarm_server_known: gauge('1 while it reports what it is.', ...LABELS),
-  pgswarm_server_role: gauge('Its role: 1 for the present one.', ...LABELS, 'role'),
-  pgswarm_server_streaming: gauge('1 while it streams from the primary.', ...LABELS),
-  pgswarm_server_late: gauge('1 for a standby that is delayed on purpose.', ...LABELS),
-  pgswarm_server_eligible: gauge('1 while a switchover to it would be begun.', ...LABELS),
-  pgswarm_server_timeline: gauge('Timeline of its data.', ...LABELS),
-  pgswarm_server_lag_bytes: gauge('WAL of the primary that it has not replayed.', ...LABELS),
+  pgswarm_server_known: gauge('1 if the server is reporting its state.', ...LABELS),
+  pgswarm_server_role: gauge(
+    'Replication role: 1 for the current role, otherwise 0.',
+    ...LABELS,
+    'role',
+  ),
+  pgswarm_server_streaming: gauge('1 if the standby is streaming from the primary.', ...LABELS),
+  pgswarm_server_late: gauge('1 if the server is a delayed standby.', ...LABELS),
+  pgswarm_server_eligible: gauge('1 if the server is eligible as a switchover target.', ...LABELS),
+  pgswarm_server_timeline: gauge('Current timeline of the server.', ...LABELS),
+  pgswarm_server_lag_bytes: gauge(
+    'WAL on the primary that the standby has not yet replayed.',
+    ...LABELS,
+  ),
   pgswarm_server_replication_behind_bytes: gauge(
-    'WAL of the primary that was not sent to it, or that it has not written, flushed or replayed.',
+    "Replication lag in bytes at the standby's sent, write, flush or replay position.",
     ...LABELS,
     'position',
   ),
   pgswarm_server_replication_delay_seconds: gauge(
-    'How long recent WAL took until it was written, flushed or replayed there.',
+    'Time the standby took to write, flush or replay recent WAL.',
     ...LABELS,
     'position',
   ),
-  pgswarm_server_replay_held: gauge(
-    '1 while its replay stands still: it is paused, or waits for a query.',
-    ...LABELS,
-  ),
-  pgswarm_server_connections: gauge('Sessions of clients.', ...LABELS),
+  pgswarm_server_replay_held: gauge('1 if WAL replay is paused or blocked by a query.', ...LABELS),
+  pgswarm_server_connections: gauge('Number of client connections.', ...LABELS),
   pgswarm_server_connections_max: gauge(
-    'How many there may be; superusers get in beyond that.',
+    'Maximum number of client connections, excluding those reserved for superusers.',
     ...LABELS,
   ),
-  pgswarm_server_volume_size_bytes: gauge('Size of a volume.', ...LABELS, 'volume'),
-  pgswarm_server_volume_free_bytes: gauge('Room in it.', ...LABELS, 'volume'),
+  pgswarm_server_volume_size_bytes: gauge('Total size of the volume.', ...LABELS, 'volume'),
+  pgswarm_server_volume_free_bytes: gauge('Free disk space on the volume.', ...LABELS, 'volume'),
   pgswarm_server_volume_full_in_seconds: gauge(
-    'Time until it is full, at the present rate; absent while it does not get fuller.',
+    'Estimated time until the volume is full; absent if usage is not growing.',
     ...LABELS,
     'volume',
   ),
   pgswarm_server_archive_behind_seconds: gauge(
-    'How old the oldest WAL is that the server has and its archive has not.',
+    "Age of the server's oldest unarchived WAL.",
     ...LABELS,
   ),
   pgswarm_server_archive_last_success_timestamp_seconds: gauge(
-    'When WAL was last archived.',
+    'Time at which WAL was last archived.',
     ...LABELS,
   ),
   pgswarm_server_archive_failing_since_timestamp_seconds: gauge(
-    'Since when archiving fails; absent while it does not.',
+    'Time at which archiving started to fail; absent if archiving works.',
     ...LABELS,
   ),
-  pgswarm_server_archive_waiting_files: gauge('WAL files that are not archived yet.', ...LABELS),
+  pgswarm_server_archive_waiting_files: gauge(
+    'Number of WAL files waiting to be archived.',
+    ...LABELS,
+  ),
   pgswarm_server_recovery_window_start_timestamp_seconds: gauge(
-    'The earliest point that its archive leads to.',
+    "Earliest point in time that can be restored from the server's archive.",
     ...LABELS,
   ),
   pgswarm_server_recovery_window_end_timestamp_seconds: gauge(
-    'The latest one, when that is known.',
+    "Latest point in time that can be restored from the server's archive; absent if unknown.",
     ...LABELS,
   ),
   pgswarm_server_recovery_window_whole: gauge(
-    '1 while every point in between can be restored.',
+    '1 if the recovery window exists and has no gaps.',
     ...LABELS,
   ),
   pgswarm_server_certificate_expiry_timestamp_seconds: gauge(

@@ -56,11 +56,11 @@ export function leftBehind(contents: Contents | undefined): readonly string[] {
   return [
     ...(unlogged.count === 0
       ? []
-      : [`Empty on the new primary: ${tables} (${listNames(unlogged)}).`]),
+      : [`The change of primary empties ${tables} (${listNames(unlogged)}).`]),
     ...(slots.length === 0
       ? []
       : [
-          `Not on the new primary: logical replication slots (${listNames({ count: slots.length, names })}). Whoever reads from them gets an error until they are made there.`,
+          `Some logical replication slots will not exist on the new primary (${listNames({ count: slots.length, names })}). Their consumers will fail until the slots are recreated.`,
         ]),
   ];
 }

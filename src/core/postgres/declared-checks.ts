@@ -25,13 +25,13 @@ export function checkDeclared({ roles = [], databases = [], postgres }: SpecDraf
       const other = each?.name === database ? each.owner : undefined;
       if (other === undefined || other === owner) return [];
       const message = `the owner of ${quoted(database)} is declared by \`spec.postgres.owner\``;
-      return [errorAt(`spec.databases[${index}].owner`, message, 'remove it here')];
+      return [errorAt(`spec.databases[${index}].owner`, message, 'remove this field')];
     }),
     ...roles.flatMap((role, index) =>
       (role?.memberOf ?? []).flatMap((group, place) => {
         if (group === undefined || !(POWERFUL.includes(group) || isOurs(group))) return [];
-        const message = `${group} may do more in the servers than a role of the spec`;
-        const hint = 'remove it; a superuser can grant it by hand';
+        const message = `membership in ${group} is too privileged to be granted in a cluster file`;
+        const hint = 'remove this entry; a superuser can grant the membership manually';
         return [errorAt(`spec.roles[${index}].memberOf[${place}]`, message, hint)];
       }),
     ),
@@ -56,13 +56,20 @@ function checkNames(
     const at = `${path}[${index}].name`;
     const isTwin = seen.has(name);
     seen.add(name);
-    if (isTwin) return [errorAt(at, `${quoted(name)} is there already`, 'remove one of them')];
+    if (isTwin)
+      return [errorAt(at, `${quoted(name)} is declared more than once`, 'remove the duplicate')];
     if (name === first) {
-      const message = `${quoted(name)} is declared by \`spec.postgres.owner\``;
-      return [errorAt(at, message, 'remove it here')];
+      const message = `role ${quoted(name)} is already declared by \`spec.postgres.owner\``;
+      return [errorAt(at, message, 'remove this entry')];
     }
     if (!taken.includes(name) && !isOurs(name) && !name.startsWith('pg_')) return [];
-    return [errorAt(at, `${quoted(name)} belongs to PostgreSQL or pgswarm`, 'use another name')];
+    return [
+      errorAt(
+        at,
+        `the name ${quoted(name)} is reserved by PostgreSQL or pgswarm`,
+        'use a different name',
+      ),
+    ];
   });
 }
 

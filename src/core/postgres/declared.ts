@@ -195,7 +195,7 @@ export function databaseProblem(
   seen: DatabaseSeen | undefined,
 ): string | null {
   if (seen === undefined || locale === undefined || isSameLocale(locale, seen.locale)) return null;
-  return `the database ${name} has the locale ${seen.locale}, not ${locale}, and PostgreSQL cannot change it: load a dump into a new database, or write what it has`;
+  return `database ${name} has locale ${seen.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Load a dump into a new database, or declare the current locale`;
 }
 
 /** ICU spells `de_DE` as `de-DE`, and libc spells `C.UTF-8` as `C.utf8`. */

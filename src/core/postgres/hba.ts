@@ -10,20 +10,21 @@ const STRONG = ['scram-sha-256', 'reject', 'peer', 'gss', 'ldap', 'radius', 'pam
 
 /** Methods that are never accepted, and why. */
 const WEAK: Readonly<Record<string, string>> = {
-  trust: 'lets in everybody who can reach the port, without a password',
+  trust: 'allows anyone who can reach the port to log in without a password',
   password: 'sends the password in clear text',
-  md5: 'makes hashes that can be used like the password itself',
+  md5: 'uses hashes that an attacker can use in place of the password',
 };
 
 /** Methods that are unsafe without TLS, and why. */
 const EXPOSED: Readonly<Record<string, string>> = {
-  ident: 'believes the machine of the client, and without TLS whoever takes its address',
-  ldap: 'needs the password in clear text, which anybody on the way can read without TLS',
-  radius: 'needs the password in clear text, which anybody on the way can read without TLS',
-  pam: 'needs the password in clear text, which anybody on the way can read without TLS',
+  ident: 'trusts the client host, whose address can be spoofed without TLS',
+  ldap: 'sends the password in clear text, which can be intercepted without TLS',
+  radius: 'sends the password in clear text, which can be intercepted without TLS',
+  pam: 'sends the password in clear text, which can be intercepted without TLS',
 };
 
-const SHAPE = 'write TYPE DATABASE USER ADDRESS METHOD: host app app 10.1.0.0/16 scram-sha-256';
+const SHAPE =
+  'use the format TYPE DATABASE USER ADDRESS METHOD, such as: host app app 10.1.0.0/16 scram-sha-256';
 const SCRAM = 'use scram-sha-256';
 
 export function checkHba(path: string, lines: readonly (string | undefined)[]): Finding[] {
@@ -51,22 +52,24 @@ function checkOrder(
   const [type, , , , method] = wordsOf(line) ?? [];
   if (catchAll === -1 || type === 'local') return [];
   if (index > catchAll) {
-    const message = `this line never matches: line ${catchAll + 1} is for every connection, and the first that matches decides`;
-    return [warningAt(at, message, 'put it before that line')];
+    const message = `this line never matches: line ${catchAll + 1} matches every connection, and the first match wins`;
+    return [warningAt(at, message, 'move this line above the catch-all line')];
   }
   if (index !== 0 || catchAll !== 0 || method !== 'reject') return [];
-  const message = 'this line refuses every client: it is the first, and for every connection';
-  return [warningAt(at, message, 'put lines for those who may connect before it')];
+  const message =
+    'this line rejects every client because it comes first and matches every connection';
+  return [warningAt(at, message, 'put the lines that allow connections above this line')];
 }
 
 function checkLine(at: string, line: string): Finding[] {
   // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (/[\u0000-\u0008\u000a-\u001f\u007f]/.test(line) || line.trimEnd().endsWith('\\')) {
-    const message = 'a line break, or a backslash at the end, would make this line more than one';
-    return [errorAt(at, message, 'write each line as an item of its own')];
+    const message =
+      'a rule must not contain a line break or other control character, or end with a backslash';
+    return [errorAt(at, message, 'write each rule as a separate list item')];
   }
   const words = wordsOf(line);
-  if (words === null) return [errorAt(at, 'a quotation mark is not closed', 'add the missing "')];
+  if (words === null) return [errorAt(at, 'unterminated quoted string', 'add the missing "')];
   return checkWords(at, words);
 }
 
@@ -94,22 +97,24 @@ function wordsOf(line: string): string[] | null {
 
 function checkWords(at: string, words: readonly string[]): Finding[] {
   const [type, database, user, ...rest] = words;
-  if (type === undefined) return [errorAt(at, 'there is no rule in this line', SHAPE)];
+  if (type === undefined) return [errorAt(at, 'this line contains no rule', SHAPE)];
   if (type.startsWith('include')) {
-    const message = 'a file that is not in the spec would differ from server to server';
-    return [errorAt(at, message, 'write its lines here')];
+    const message =
+      'include directives are not allowed, because the included file could differ between servers';
+    return [errorAt(at, message, 'list the rules directly in the cluster file')];
   }
   if (!TYPES.includes(type)) {
     return [
-      errorAt(at, `${quoted(type)} is not a type of connection`, `use one of ${TYPES.join(', ')}`),
+      errorAt(at, `invalid connection type ${quoted(type)}`, `use one of ${TYPES.join(', ')}`),
     ];
   }
   if (database === undefined || user === undefined) {
-    return [errorAt(at, 'the line is too short', SHAPE)];
+    return [errorAt(at, 'the line has too few fields', SHAPE)];
   }
   if (/(^|,)[@+]?@/.test(database) || /(^|,)@/.test(user)) {
-    const message = 'a name with @ is read from a file that is not in the spec';
-    return [errorAt(at, message, 'write the names themselves, with commas between them')];
+    const message =
+      'file references with @ are not allowed, because the file is not part of the spec';
+    return [errorAt(at, message, 'list the names directly, separated by commas')];
   }
   if (type === 'local') return checkMethod(at, type, rest);
   return [...checkReach(at, database, user), ...checkAddress(at, type, rest)];
@@ -122,20 +127,21 @@ const OURS: readonly string[] = ['postgres', REPLICATION_ROLE];
 function checkReach(at: string, database: string, user: string): Finding[] {
   if (database.toLowerCase() === 'replication') {
     const message =
-      'this line never matches: only standbys of this cluster may replicate all of it, since commits may wait for whoever has their name';
+      "this line never matches: physical replication is restricted to this cluster's standbys, because other clients could impersonate a synchronous standby";
     const hint =
-      'remove it; for backups see `spec.backup`; logical replication names its database instead';
+      'remove this line; use `spec.backup` for backups, or specify a database name for logical replication';
     return [warningAt(at, message, hint)];
   }
   const isOurs = (name: string): boolean => OURS.includes(name.replaceAll('"', ''));
   if (!user.split(',').every(isOurs)) return [];
-  const message = `this line never matches: nobody logs in as ${user} over the network`;
-  return [warningAt(at, message, 'make a role of your own for it')];
+  const message = `this line never matches: clients cannot log in as ${user} over the network`;
+  return [warningAt(at, message, 'create a separate role for these clients')];
 }
 
 function checkAddress(at: string, type: string, rest: readonly string[]): Finding[] {
   const [address, ...afterAddress] = rest;
-  if (address === undefined) return [errorAt(at, 'the address and the method are missing', SHAPE)];
+  if (address === undefined)
+    return [errorAt(at, 'the address and authentication method are missing', SHAPE)];
   const isBare = isIpv4(address) || isIpv6(address);
   const [mask, ...afterMask] = afterAddress;
   if (isBare && mask !== undefined && (isIpv4(mask) || isIpv6(mask))) {
@@ -144,11 +150,15 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
   if (isBare) {
     const message = `the address ${quoted(address)} has no prefix length`;
     return [
-      errorAt(at, message, `write ${address}/${isIpv4(address) ? 32 : 128} for this one address`),
+      errorAt(
+        at,
+        message,
+        `use ${address}/${isIpv4(address) ? 32 : 128} to match a single address`,
+      ),
     ];
   }
   if (!isRange(address) && !isHost(address)) {
-    const message = `${quoted(address)} is not an address`;
+    const message = `invalid address ${quoted(address)}`;
     return [errorAt(at, message, 'use all, samenet, a host name, or a range such as 10.1.0.0/16')];
   }
   return checkMethod(at, type, afterAddress);
@@ -156,18 +166,20 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
 
 function checkMethod(at: string, type: string, rest: readonly string[]): Finding[] {
   const [method, ...options] = rest;
-  if (method === undefined) return [errorAt(at, 'the method is missing', SHAPE)];
+  if (method === undefined) return [errorAt(at, 'the authentication method is missing', SHAPE)];
   const weakness = Object.hasOwn(WEAK, method) ? WEAK[method] : undefined;
-  if (weakness !== undefined) return [errorAt(at, `${method} ${weakness}`, SCRAM)];
+  if (weakness !== undefined) return [errorAt(at, `${method} authentication ${weakness}`, SCRAM)];
   if (!STRONG.includes(method)) {
-    return [errorAt(at, `${quoted(method)} is not a method of authentication`, SCRAM)];
+    return [errorAt(at, `invalid authentication method ${quoted(method)}`, SCRAM)];
   }
   if (method === 'peer' && type !== 'local') {
-    return [errorAt(at, 'peer is for local connections only', SCRAM)];
+    return [errorAt(at, 'peer authentication is only supported for local connections', SCRAM)];
   }
   const stray = options.find((option) => !/^[^=]+=./.test(option.replaceAll('"', '')));
   if (stray !== undefined) {
-    return [errorAt(at, `${quoted(stray)} is not an option of the method`, 'write name=value')];
+    return [
+      errorAt(at, `invalid authentication option ${quoted(stray)}`, 'use the format name=value'),
+    ];
   }
   return checkSecrecy(at, type, method);
 }
@@ -175,10 +187,11 @@ function checkMethod(at: string, type: string, rest: readonly string[]): Finding
 function checkSecrecy(at: string, type: string, method: string): Finding[] {
   const exposed = Object.hasOwn(EXPOSED, method) ? EXPOSED[method] : undefined;
   if (exposed !== undefined && type !== 'local' && type !== 'hostssl') {
-    return [warningAt(at, `${method} ${exposed}`, 'use hostssl, or scram-sha-256')];
+    return [warningAt(at, `${method} authentication ${exposed}`, 'use hostssl, or scram-sha-256')];
   }
   if (method !== 'cert') return [];
-  const message = 'this line lets nobody in: certificates of clients are not part of this version';
+  const message =
+    'no client can log in through this line, because client certificates are not supported';
   return [warningAt(at, message, 'use hostssl and scram-sha-256')];
 }
 

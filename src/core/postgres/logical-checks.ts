@@ -46,23 +46,28 @@ function checkNames(path: string, items: readonly (Named | undefined)[], first: 
     const isTwin = seen.has(key);
     seen.add(key);
     if (isTwin) {
-      const message = `${quoted(name)} is there already, in the same database`;
-      return [errorAt(at, message, 'remove one of them')];
+      const message = `${quoted(name)} is declared more than once in the same database`;
+      return [errorAt(at, message, 'remove the duplicate')];
     }
     // PostgreSQL would truncate the name, and pgswarm would then fail to find the object.
     if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) {
-      return [errorAt(at, `${quoted(name)} has more than 63 bytes`, 'use a shorter name')];
+      return [
+        errorAt(at, `the name ${quoted(name)} is longer than 63 bytes`, 'use a shorter name'),
+      ];
     }
     // eslint-disable-next-line no-control-regex -- matches control characters deliberately
     if (!/[\u0000-\u001f\u007f]/.test(name)) return [];
-    return [errorAt(at, 'the name has a control character in it', 'write it on one line')];
+    return [
+      errorAt(at, 'the name contains a control character', 'write the name on a single line'),
+    ];
   });
 }
 
 function checkTable(at: string, table: string): Finding[] {
   if (tableIn(table) !== null) return [];
-  const message = `${quoted(table)} is not the name of a table`;
-  const hint = 'write SCHEMA.TABLE: public.orders, or "v1.0"."orders" where a name has a dot in it';
+  const message = `invalid table name ${quoted(table)}`;
+  const hint =
+    'use the format SCHEMA.TABLE, such as public.orders; quote names that contain a dot, as in "v1.0"."orders"';
   return [errorAt(at, message, hint)];
 }
 
@@ -76,21 +81,23 @@ const parameterOf = ({ postgres }: SpecDraft, wanted: string): string | undefine
 
 function checkLevel(spec: SpecDraft): Finding[] {
   if (parameterOf(spec, 'wal_level') === 'logical') return [];
-  const message = 'nobody can subscribe: the WAL does not say enough';
+  const message = 'publications require wal_level to be logical';
   const hint =
-    'write `wal_level: logical` under `spec.postgres.parameters`; the servers are restarted for it, one after the other';
+    'set `wal_level: logical` under `spec.postgres.parameters`; this causes a rolling restart';
   return [errorAt('spec.publications', message, hint)];
 }
 
 function checkSubscriber(spec: SpecDraft, count: number): Finding[] {
   const version = spec.postgres?.version;
   if (version !== undefined && version < SUBSCRIBES_SINCE) {
-    const message = `PostgreSQL ${version} applies what it receives as a superuser, triggers of other roles as well`;
-    return [errorAt('spec.subscriptions', message, 'subscribe with PostgreSQL 16 or later')];
+    const message = `subscriptions are not supported on PostgreSQL ${version}, which applies changes and runs other roles' triggers as a superuser`;
+    return [
+      errorAt('spec.subscriptions', message, 'use PostgreSQL 16 or later for the subscriber'),
+    ];
   }
   const workers = Number(parameterOf(spec, 'max_logical_replication_workers') ?? WORKERS);
   if (workers > count) return [];
-  const message = `${count} subscriptions need as many workers, and one more to copy tables; there are ${workers}`;
-  const hint = `write \`max_logical_replication_workers: ${count + 2}\` under \`spec.postgres.parameters\`, and \`max_worker_processes: ${count + 8}\``;
+  const message = `the subscriptions need ${count + 1} workers (one each, plus one to copy tables), but max_logical_replication_workers is ${workers}`;
+  const hint = `set \`max_logical_replication_workers: ${count + 2}\` and \`max_worker_processes: ${count + 8}\` under \`spec.postgres.parameters\``;
   return [warningAt('spec.subscriptions', message, hint)];
 }

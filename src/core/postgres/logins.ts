@@ -49,7 +49,7 @@ export function loginChange(
   const [present, former] = [nameOf(role, login.number), nameOf(role, login.number - 1)];
   const taken = [present, former].find((name) => name !== role && isForeign(find(name), role));
   if (taken !== undefined) {
-    const problem = `the role ${taken} exists, and is no login of ${role}: rename it, or drop it`;
+    const problem = `could not rotate the password of ${role}: an unrelated role named ${taken} already exists. Rename or drop that role`;
     return { statements: [], problem };
   }
   return {

@@ -12,7 +12,7 @@ export const isLsn = (text: string): boolean => FORM.test(text);
 export function lsnBytes(lsn: Lsn): bigint {
   const match = FORM.exec(lsn);
   if (match?.[1] === undefined || match[2] === undefined) {
-    throw new Error(`not a WAL position: ${JSON.stringify(lsn)}`);
+    throw new Error(`invalid LSN ${JSON.stringify(lsn)}`);
   }
   return (BigInt(`0x${match[1]}`) << 32n) + BigInt(`0x${match[2]}`);
 }

@@ -121,7 +121,7 @@ export function tableIn(text: string): TableName | null {
 /** Spec validation has already rejected invalid names. */
 function parseTable(text: string): TableName {
   const name = tableIn(text);
-  if (name === null) throw new Error(`${text} is not the name of a table`);
+  if (name === null) throw new Error(`invalid table name ${text}`);
   return name;
 }
 

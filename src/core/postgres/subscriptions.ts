@@ -101,7 +101,9 @@ export function subscriptionChange(
   if (publisher.startedAt === tables.startedAt) {
     // CREATE SUBSCRIPTION would hang waiting for its own transaction (manual: "CREATE
     // SUBSCRIPTION", "Notes").
-    return waiting('the publisher is this cluster itself: PostgreSQL follows another one only');
+    return waiting(
+      'a cluster cannot subscribe to itself: the publisher must be a different cluster',
+    );
   }
   const unknown = wanted.publications.filter((each) => !publisher.publications.includes(each));
   if (unknown.length > 0) {
@@ -116,10 +118,14 @@ export function subscriptionChange(
   if (problem !== null) return { statements: [], problem };
   if (publisher.slot?.isLost === true) {
     const statement = `SELECT pg_drop_replication_slot(${literal(wanted.slot)})`;
-    return waiting(`its slot on the publisher is lost, and in the way of a new one: ${statement}`);
+    return waiting(
+      `could not create the replication slot: an invalidated slot with the same name exists. Run on the publisher: ${statement}`,
+    );
   }
   if (publisher.slot?.isActive === true) {
-    return waiting(`somebody else reads from its slot ${wanted.slot} on the publisher`);
+    return waiting(
+      `replication slot ${wanted.slot} on the publisher is in use by another consumer`,
+    );
   }
   const hasFailover =
     majorVersion >= FAILOVER_SINCE && Math.floor(publisher.version / 10_000) >= FAILOVER_SINCE;
@@ -141,10 +147,10 @@ function tablesProblem(
 ): string | null {
   const named = (tables: readonly TableName[]): string => tables.map(tableText).join(', ');
   if (missing.length > 0) {
-    return `the database ${database} has no table ${named(missing)}: create it as it is on the publisher`;
+    return `database ${database} has no table ${named(missing)}. Create each missing table with the same definition as on the publisher`;
   }
   if (filled.length === 0) return null;
-  return `in the database ${database} there are rows in ${named(filled)}, which has no primary key, so that rows would be there twice: TRUNCATE it, or give it a key`;
+  return `table ${named(filled)} in database ${database} is not empty and has no primary key, so the initial copy could duplicate rows. TRUNCATE the table or add a primary key`;
 }
 
 /** Policies filter only the initial copy, so tables that are already copied are not affected. */
@@ -206,7 +212,7 @@ export function foreignProblem(
   seen: SubscriptionSeen | undefined,
 ): string | null {
   if (seen === undefined || seen.slot === slot) return null;
-  return 'it was made by hand, or came with the data of another cluster: drop it, and pgswarm makes it anew';
+  return 'the existing subscription was created manually or restored from another cluster. Drop it, and pgswarm will recreate it';
 }
 
 /** Returns why replication is stalled, or null if changes are arriving. */
@@ -224,14 +230,14 @@ export function standstillOf(
   const { slot } = publisher;
   if (!seen.isEnabled) {
     const statement = `ALTER SUBSCRIPTION ${quotedName(seen.name)} ENABLE`;
-    return lasting(`somebody has disabled it: ${statement}`);
+    return lasting(`the subscription is disabled. To enable it, run: ${statement}`);
   }
   if (slot === null || slot.isLost) {
-    const what = `its slot ${seen.slot ?? ''} is ${slot === null ? 'gone' : 'lost'} on the publisher`;
+    const what = `replication slot ${seen.slot ?? ''} ${slot === null ? 'no longer exists' : 'was invalidated'} on the publisher`;
     const way =
       slot === null ? withoutSlot(seen.name) : `DROP SUBSCRIPTION ${quotedName(seen.name)}`;
     return lasting(
-      `${what}, and changes are missing here. To copy its tables again, ${emptiedFirst(way)}`,
+      `${what}, so the subscriber has missed changes. To copy the tables again, ${emptiedFirst(way)}`,
     );
   }
   if (slot.isActive && seen.hasWorker && words === null) return null;
@@ -244,10 +250,10 @@ export function standstillOf(
  * afterward could delete newly copied rows.
  */
 export const emptiedFirst = (statements: string): string =>
-  `TRUNCATE them first, and then: ${statements}. pgswarm makes it anew`;
+  `TRUNCATE them first, then run: ${statements}. pgswarm will recreate the subscription`;
 
 const NO_WORKER =
-  'no worker runs for it: there may be too few (`max_logical_replication_workers`, `max_worker_processes`)';
+  'no apply worker is running. You might need to increase `max_logical_replication_workers` or `max_worker_processes`';
 
 export interface Standstill {
   readonly problem: string;
@@ -278,7 +284,7 @@ export function undropped(
   }: { readonly name: string; readonly database: string; readonly slot: string },
   because: string,
 ): string {
-  return `dropping the subscription ${name}, for whose slot ${slot} the publisher keeps WAL: ${because}. It is tried again; if the publisher is gone for good, run in the database ${database}: ${withoutSlot(name)}`;
+  return `could not drop subscription ${name}, whose slot ${slot} retains WAL on the publisher: ${because}. pgswarm will retry. If the publisher is permanently gone, run in database ${database}: ${withoutSlot(name)}`;
 }
 
 /**

@@ -10,11 +10,20 @@ export function checkRemote({ archive }: SpecDraft): Finding[] {
   // A field that is there but wrong has its own finding; its key is kept.
   const places = ['s3', 'volume'].filter((name) => name in remote);
   if (places.length !== 1) {
-    const message = places.length === 0 ? 'it does not say where' : 'it names two places';
-    return [errorAt(AT, message, 'write either `s3` or `volume`')];
+    const message =
+      places.length === 0
+        ? 'no off-site destination is specified'
+        : 'only one off-site destination is allowed';
+    return [errorAt(AT, message, 'specify either `s3` or `volume`')];
   }
   const { endpoint } = remote.s3 ?? {};
   if (endpoint?.startsWith('http://') !== true) return [];
-  const message = 'names of clusters, backups and files can be read on the way there';
-  return [warningAt(`${AT}.s3.endpoint`, message, 'use https:// outside of a network of your own')];
+  const message = 'plain HTTP exposes the names of clusters, backups and files in transit';
+  return [
+    warningAt(
+      `${AT}.s3.endpoint`,
+      message,
+      'use https:// unless the store is on a private network',
+    ),
+  ];
 }

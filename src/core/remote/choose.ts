@@ -45,10 +45,10 @@ export function chooseDatabase<Database extends StoredDatabase>(
   );
   const contents = databases.map(describeDatabase).join('; ');
   if (chosen === undefined) {
-    const what = backup === null ? 'no backup' : `no backup ${backup}`;
+    const what = backup === null ? 'a restorable backup' : `a restorable backup ${backup}`;
     const hint = contents || 'check the bucket or volume, `prefix`, and the cluster name';
     const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
-    return { code, because: `there is ${what} of that cluster that can be restored: ${hint}` };
+    return { code, because: `could not find ${what} of the source cluster: ${hint}` };
   }
   // An outdated key file must not silently restore the cluster's deleted predecessor.
   const newest = ({ items }: StoredDatabase): string => backupIds(items).at(-1) ?? '';
@@ -57,7 +57,7 @@ export function chooseDatabase<Database extends StoredDatabase>(
   return {
     code: 'SourceAmbiguous',
     because:
-      `it holds backups of ${databases.length} databases: ${contents}. Name a backup in ` +
+      `the store holds backups of ${databases.length} databases: ${contents}. Specify a backup in ` +
       'spec.bootstrap.restore.backup, or move the folder of the obsolete database out of the store',
   };
 }

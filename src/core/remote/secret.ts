@@ -34,7 +34,9 @@ export function parseRemoteSecret(text: string): RemoteKeys {
     values.filter((each) => each.name === name && each.value !== '').map(({ value }) => value);
   const encryption = valuesOf('encryption-key').map(keyOf);
   if (encryption.length === 0) {
-    throw unusable('it has no line `encryption-key = …`; make one: openssl rand -base64 32');
+    throw unusable(
+      'the line `encryption-key = …` is missing (generate a key with `openssl rand -base64 32`)',
+    );
   }
   return {
     encryption,
@@ -55,7 +57,7 @@ function certificatesIn(text: string): Pick<RemoteKeys, 'caCertificates'> {
   const blocks =
     lines.match(/-----BEGIN CERTIFICATE-----\n[\w+/=\n]+-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length !== lines.split('-----BEGIN CERTIFICATE').length - 1) {
-    throw unusable('it contains a malformed PEM certificate');
+    throw unusable('malformed PEM certificate');
   }
   return blocks.length === 0 ? {} : { caCertificates: blocks.join('\n') };
 }
@@ -71,7 +73,7 @@ function keyOf(text: string): Buffer {
   const key = Buffer.from(text, isHexadecimal ? 'hex' : 'base64');
   if (key.length === KEY_BYTES) return key;
   throw unusable(
-    `its encryption-key has ${key.length} bytes and not ${KEY_BYTES}; make one: openssl rand -base64 32`,
+    `encryption-key must be ${KEY_BYTES} bytes long, not ${key.length} (generate a key with \`openssl rand -base64 32\`)`,
   );
 }
 
@@ -79,5 +81,5 @@ const unusable = (because: string): OperatingError =>
   new OperatingError(
     'refused',
     'RemoteSecretUnusable',
-    `the secret of \`archive.remote\` cannot be used: ${because}. Make another secret, and name that`,
+    `could not use the off-site secret: ${because}. Create a new secret and set \`archive.remote.secret\` to its name`,
   );

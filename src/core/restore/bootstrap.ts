@@ -24,14 +24,15 @@ export function restoreOrder(source: RestoreSource): RestoreOrder {
   const parsed = parseTarget(promoted(source.target));
   const { from, remote, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
-  if (parsed.kind === 'findings' || volume === undefined) throw new Error('it was not checked');
+  if (parsed.kind === 'findings' || volume === undefined)
+    throw new Error('spec.bootstrap.restore was not validated before use');
   const { target } = parsed;
   return { volume, target, backup, ...(remote === true ? { remoteOf: from ?? '' } : {}) };
 }
 
 /** Names the source archive in messages. */
 export const describeSource = ({ volume, remoteOf }: RestoreOrder): string =>
-  remoteOf === undefined ? volume : `the copy off site of ${remoteOf}`;
+  remoteOf === undefined ? volume : `the off-site copy of ${remoteOf}`;
 
 /** Completes the phrase `restored from …`. */
 export const describeOrder = (order: RestoreOrder): string => {
@@ -64,26 +65,28 @@ export function checkBootstrap(
  */
 function checkNames(source: SourceDraft): Finding[] {
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
-  const write = 'name the other cluster and its server, `from` and `server`, or the `volume`';
+  const write =
+    'specify either the source cluster and server (`from` and `server`) or the archive `volume`';
   if (volume === true) {
     if (from !== true && server !== true) return [];
-    return [errorAt(AT, 'it names an archive twice: by its volume, and by its cluster', write)];
+    return [errorAt(AT, '`volume` cannot be combined with `from` or `server`', write)];
   }
   if (from === true && server === true) return [];
-  return [errorAt(AT, 'it does not say whose archive is read', write)];
+  return [errorAt(AT, 'the source archive is not fully specified', write)];
 }
 
 function checkRemoteSource(source: SourceDraft, archive: SpecDraft['archive']): Finding[] {
   if (archive === undefined || !('remote' in archive)) {
-    const message = 'the file names no place off site';
+    const message = 'no off-site store is configured to restore from';
     return [
-      errorAt(`${AT}.remote`, message, 'write `archive.remote`, as the other cluster has it'),
+      errorAt(`${AT}.remote`, message, "copy `archive.remote` from the source cluster's file"),
     ];
   }
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
   if (from === true && server !== true && volume !== true) return [];
-  const message = 'with `remote: true` the other cluster is named, and nothing else';
-  return [errorAt(AT, message, 'write `from`, without `server` and `volume`')];
+  const message =
+    '`remote: true` requires `from`, and cannot be combined with `server` or `volume`';
+  return [errorAt(AT, message, 'set `from` to the source cluster, and omit `server` and `volume`')];
 }
 
 interface Own {
@@ -96,9 +99,9 @@ function checkItself({ from, volume }: SourceDraft, { cluster, own }: Own): Find
   const isOwnName = from !== undefined && from === cluster;
   const isOwnVolume = volume !== undefined && own.includes(volume);
   if (!isOwnName && !isOwnVolume) return [];
-  const message = `${quoted((isOwnName ? from : volume) ?? '')} is this cluster itself`;
+  const message = `a cluster cannot be bootstrapped from its own archive (${quoted((isOwnName ? from : volume) ?? '')})`;
   const hint =
-    'a cluster writes into its own archive: give the new one another name, and keep the old volumes';
+    'keep the old volumes, and give the new cluster a different name so that it writes to a separate archive';
   return [errorAt(`${AT}.${isOwnName ? 'from' : 'volume'}`, message, hint)];
 }
 

@@ -122,7 +122,7 @@ const FAILURES: readonly KnownFailure[] = [
   {
     pattern: /WAL ends before (end of online backup|consistent recovery point)/,
     problem: (seen, restoredTo) => {
-      const what = 'the WAL that was written while the backup was made';
+      const what = 'WAL written during the backup';
       return damaged(seen, restoredTo) ?? missing(seen, restoredTo, what);
     },
   },
@@ -130,15 +130,15 @@ const FAILURES: readonly KnownFailure[] = [
     pattern:
       /could not locate (a valid|required|the) ?checkpoint record|could not find redo location/,
     problem: (seen, restoredTo) =>
-      damaged(seen, restoredTo) ?? missing(seen, restoredTo, 'the WAL at which the backup begins'),
+      damaged(seen, restoredTo) ?? missing(seen, restoredTo, 'WAL at the start of the backup'),
   },
   {
     pattern: /could not restore file "([^"]+)" from archive/,
     problem: ({ log }) => ({
       reason: 'ArchiveUnavailable',
       message:
-        `recovery was broken off, because the archive could not answer: ${log.failure ?? ''}` +
-        `${log.commandWords === null ? '' : `; ${log.commandWords}`}. Nothing is lost: try again`,
+        `recovery was aborted because the archive was unavailable: ${log.failure ?? ''}` +
+        `${log.commandWords === null ? '' : `; ${log.commandWords}`}. No data was lost; retry the restore`,
     }),
   },
   {
@@ -151,8 +151,8 @@ const FAILURES: readonly KnownFailure[] = [
     problem: ({ log }) => ({
       reason: 'TimelineUnreachable',
       message:
-        `no way leads from the backup to that timeline: ${log.failure ?? ''}. ` +
-        'Take a backup from before the timelines parted, or another timeline',
+        `could not reach the target timeline from this backup: ${log.failure ?? ''}. ` +
+        'Use a backup from before the timelines diverged, or choose a different timeline',
     }),
   },
   { pattern: /insufficient parameter settings/, problem: ({ log }) => tooLow(log) },
@@ -166,7 +166,7 @@ function failureOf(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem 
 
 const otherwise = ({ log }: RecoverySeen): RecoveryProblem => ({
   reason: 'RecoveryFailed',
-  message: `recovery has failed: ${log.failure ?? 'PostgreSQL has ended without a word'}`,
+  message: `recovery failed: ${log.failure ?? 'PostgreSQL exited without an error message'}`,
 });
 
 /**
@@ -202,8 +202,8 @@ function damaged({ log }: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem
   return {
     reason: 'WalDamaged',
     message:
-      `the WAL cannot be read any further${file}: ${log.damage}. Recovery got ` +
-      `${reached(restoredTo)}: choose a point up to there, or bring back the file`,
+      `could not read WAL${file}: ${log.damage}. Recovery ${reached(restoredTo)}. ` +
+      'Choose a target before the damage, or replace the file with an intact copy',
   };
 }
 
@@ -245,16 +245,16 @@ function missing(
     return {
       reason: 'WalDamaged',
       message:
-        `could not replay ${what}: archived file ${name} is damaged. Recovery got ${reached(restoredTo)}. ` +
+        `could not replay ${what}: archived file ${name} is damaged. Recovery ${reached(restoredTo)}. ` +
         'Restore from another copy of the archive, or choose an earlier target',
     };
   }
-  const file = next === null ? '' : `; the next file would be ${name}`;
+  const file = next === null ? '' : `; the next required file is ${name}`;
   return {
     reason: 'WalMissing',
     message:
-      `${what} is missing in the archive${file}. Recovery got ${reached(restoredTo)}: ` +
-      'bring back the file, choose a point before it, or take another backup',
+      `${what} is missing from the archive${file}. Recovery ${reached(restoredTo)}. ` +
+      'Supply the missing file, choose an earlier target, or use a different backup',
   };
 }
 
@@ -262,38 +262,38 @@ function notReached({ target }: RecoverySeen, restoredTo: RestoredTo): RecoveryP
   return {
     reason: 'TargetNotReached',
     message:
-      `${describeTarget(target)} was not reached: the WAL ends before it. Recovery got ` +
-      `${reached(restoredTo)}: ${adviceFor(target.point, restoredTo)}`,
+      `the WAL ended before the recovery target (${describeTarget(target)}) was reached. ` +
+      `Recovery ${reached(restoredTo)}. ${adviceFor(target.point, restoredTo)}`,
   };
 }
 
 function adviceFor(point: RestorePoint, { at }: RestoredTo): string {
   switch (point.kind) {
     case 'time':
-      return `choose ${at === null ? '' : `a time up to ${at}, or `}latest`;
+      return `Choose ${at === null ? '' : `a time up to ${at}, or `}the target "latest"`;
     case 'xid':
-      return 'the transaction has not ended, or it ended before the backup: then take an earlier one';
+      return 'The transaction either has not completed, or completed before the backup. In the latter case, use an earlier backup';
     case 'name':
-      return 'check the name; if the point is older than the backup, take an earlier one';
+      return 'Check the name. If the restore point is older than the backup, use an earlier backup';
     case 'lsn':
     case 'immediate':
     case 'latest':
-      return 'choose an earlier point, or latest';
+      return 'Choose an earlier target, or the target "latest"';
   }
 }
 
 const tooEarly = (target: RestoreTarget): RecoveryProblem => ({
   reason: 'TargetTooEarly',
   message:
-    `${describeTarget(target)} lies before the end of the backup, and until there its files do ` +
-    'not fit together: take an earlier backup, or a later point',
+    `the recovery target (${describeTarget(target)}) is before the end of the backup, so the data ` +
+    'would be inconsistent. Use an earlier backup or a later target',
 });
 
 function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
   const list = Object.entries(settings).map(([name, value]) => `${name} = ${value}`);
   return {
     reason: 'ParameterTooLow',
-    message: `recovery needs settings as high as they were: ${list.join(', ')}`,
+    message: `recovery requires settings at least as high as on the original primary: ${list.join(', ')}`,
   };
 }
 
@@ -301,13 +301,13 @@ function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
 
 const reached = ({ lsn, at }: RestoredTo): string =>
   lsn === null
-    ? 'nowhere'
-    : `to WAL position ${lsn}${at === null ? '' : `, the last transaction being of ${at}`}`;
+    ? 'replayed no WAL'
+    : `reached LSN ${lsn}${at === null ? '' : ` (last transaction at ${at})`}`;
 
 const whereabouts = ({ lsn, at }: RestoredTo): string => {
   const parts = [
-    ...(lsn === null ? [] : [`WAL position ${lsn}`]),
-    ...(at === null ? [] : [`last transaction ${at}`]),
+    ...(lsn === null ? [] : [`LSN ${lsn}`]),
+    ...(at === null ? [] : [`last transaction at ${at}`]),
   ];
   return parts.length === 0 ? '' : ` (${parts.join(', ')})`;
 };

@@ -59,7 +59,7 @@ const POINTS = ['time', 'lsn', 'xid', 'name', 'immediate', 'latest'] as const;
 const ACTIONS = ['promote', 'pause', 'shutdown'] as const;
 /** The target kinds to which `recovery_target_inclusive` applies (manual: "Recovery Target"). */
 const WITH_EXCLUSIVE: readonly string[] = ['time', 'lsn', 'xid'];
-const CHOICE = `name one of ${POINTS.join(', ')}`;
+const CHOICE = `specify one of ${POINTS.join(', ')}`;
 const EXAMPLE_TIME = '2026-11-21T17:14:59Z';
 
 /** Returns the target or all validation errors. `at` is the target's path in the document. */
@@ -112,7 +112,7 @@ export function describeTarget({ point, isExclusive, timeline }: RestoreTarget):
     case 'time':
       return `${side}${point.time}${way}`;
     case 'lsn':
-      return `${side}WAL position ${point.lsn}${way}`;
+      return `${side}LSN ${point.lsn}${way}`;
     case 'xid':
       return `${side}transaction ${point.xid}${way}`;
     case 'name':
@@ -149,9 +149,9 @@ type PointName = (typeof POINTS)[number];
 
 function checkNumber(given: readonly PointName[], at: string): Finding[] {
   if (given.length === 1) return [];
-  if (given.length === 0) return [errorAt(at, 'it does not say to which point', CHOICE)];
-  const message = `it names ${given.length} points: ${given.join(', ')}`;
-  return [errorAt(at, message, 'leave one of them: PostgreSQL stops at one point')];
+  if (given.length === 0) return [errorAt(at, 'no recovery target is specified', CHOICE)];
+  const message = `${given.length} recovery targets are specified: ${given.join(', ')}`;
+  return [errorAt(at, message, 'specify exactly one recovery target')];
 }
 
 function parsePoint(name: PointName, document: TargetDocument, at: string): RestorePoint | Finding {
@@ -167,7 +167,11 @@ function parsePoint(name: PointName, document: TargetDocument, at: string): Rest
     case 'immediate':
     case 'latest':
       if (document[name] === true) return { kind: name };
-      return errorAt(at, `${name} can only be true`, `write true, or leave it away and ${CHOICE}`);
+      return errorAt(
+        at,
+        `${name} can only be true`,
+        `set this field to true, or remove it and ${CHOICE}`,
+      );
   }
 }
 
@@ -178,20 +182,20 @@ const FRACTION_DIGITS_MAX = 6;
 
 function parseTime(text: string, at: string): RestorePoint | Finding {
   const [, date, time, seconds = '00', fraction = '', zone] = TIME.exec(text.trim()) ?? [];
-  const write = `write date, time and zone as in ISO 8601: ${EXAMPLE_TIME}`;
+  const write = `use an ISO 8601 timestamp with a time zone, such as ${EXAMPLE_TIME}`;
   if (date === undefined || time === undefined) {
-    return errorAt(at, `${quoted(text)} is not a time`, write);
+    return errorAt(at, `invalid timestamp ${quoted(text)}`, write);
   }
   if (zone === undefined) {
-    const message = `${quoted(text)} has no time zone: nobody can know which moment is meant`;
-    return errorAt(at, message, `add Z for UTC, or the distance from it: ${date}T${time}+02:00`);
+    const message = `timestamp ${quoted(text)} is ambiguous because it has no time zone`;
+    return errorAt(at, message, `add Z for UTC, or a UTC offset, as in ${date}T${time}+02:00`);
   }
   if (fraction.length > FRACTION_DIGITS_MAX) {
-    const message = `${quoted(text)} is finer than PostgreSQL counts`;
-    return errorAt(at, message, 'write at most six digits of a second: microseconds');
+    const message = `timestamp ${quoted(text)} exceeds PostgreSQL's microsecond precision`;
+    return errorAt(at, message, 'use at most six fractional digits');
   }
   const moment = momentOf(`${date}T${time}:${seconds}`, zone);
-  if (moment === null) return errorAt(at, `there is no time ${quoted(text)}`, write);
+  if (moment === null) return errorAt(at, `timestamp ${quoted(text)} is out of range`, write);
   // Zone offsets are whole minutes, so the fraction is unchanged.
   return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
 }
@@ -213,8 +217,8 @@ function parsePosition(text: string, at: string): RestorePoint | Finding {
   try {
     return { kind: 'lsn', lsn: formatLsn(lsnBytes(text.trim())) };
   } catch {
-    const hint = 'write it as pg_current_wal_lsn() does: 0/3000060';
-    return errorAt(at, `${quoted(text)} is not a WAL position`, hint);
+    const hint = 'use the format of pg_current_wal_lsn(), such as 0/3000060';
+    return errorAt(at, `invalid LSN ${quoted(text)}`, hint);
   }
 }
 
@@ -225,15 +229,19 @@ const EPOCH = 2n ** 32n;
 
 function parseXid(given: string | number, at: string): RestorePoint | Finding {
   const text = String(given).trim();
-  const hint = 'write the number that pg_current_xact_id() or pg_waldump shows: 731';
+  const hint = 'use the number shown by pg_current_xact_id() or pg_waldump, such as 731';
   if (typeof given === 'number' && !Number.isSafeInteger(given)) {
-    return errorAt(at, `${text} is not a transaction id`, `${hint}; a long one between quotes`);
+    return errorAt(
+      at,
+      `invalid transaction ID ${text}`,
+      `${hint}; put very large numbers in quotes`,
+    );
   }
   // WAL stores only the low 32 bits, and PostgreSQL compares only those. Leading zeros are removed
   // because PostgreSQL would read the number as octal.
   const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= XID_MAX;
   const xid = isNumber ? BigInt(text) % EPOCH : 0n;
-  if (xid < XID_MIN) return errorAt(at, `${quoted(text)} is not a transaction id`, hint);
+  if (xid < XID_MIN) return errorAt(at, `invalid transaction ID ${quoted(text)}`, hint);
   return { kind: 'xid', xid: String(xid) };
 }
 
@@ -244,8 +252,10 @@ function parseName(name: string, at: string): RestorePoint | Finding {
   const bytes = new TextEncoder().encode(name).length;
   if (bytes >= 1 && bytes <= NAME_BYTES_MAX) return { kind: 'name', name };
   const message =
-    bytes === 0 ? 'the name is empty' : `a restore point has no name of ${bytes} bytes`;
-  const hint = `write the name as it was given to pg_create_restore_point(): up to ${NAME_BYTES_MAX} bytes`;
+    bytes === 0
+      ? 'the restore point name is empty'
+      : `the restore point name is too long (${bytes} bytes)`;
+  const hint = `use the name that was passed to pg_create_restore_point() (at most ${NAME_BYTES_MAX} bytes)`;
   return errorAt(at, message, hint);
 }
 
@@ -264,8 +274,14 @@ function checkExclusive(
   ) {
     return [];
   }
-  const message = `exclusive means nothing with ${point}`;
-  return [errorAt(at, message, `leave it away; it goes with ${WITH_EXCLUSIVE.join(', ')}`)];
+  const message = `exclusive cannot be combined with ${point}`;
+  return [
+    errorAt(
+      at,
+      message,
+      `remove this option, which applies only to these targets: ${WITH_EXCLUSIVE.join(', ')}`,
+    ),
+  ];
 }
 
 const TIMELINE_MAX = 2 ** 32 - 1;
@@ -274,8 +290,8 @@ function parseTimeline(given: string | number = 'latest', at: string): TargetTim
   if (given === 'latest' || given === 'current') return given;
   const number = /^\d{1,10}$/.test(String(given)) ? Number(given) : 0;
   if (number >= 1 && number <= TIMELINE_MAX) return number;
-  const hint = 'write latest, current, or the number of a timeline: 2';
-  return errorAt(at, `${quoted(String(given))} is not a timeline`, hint);
+  const hint = 'use latest, current, or a timeline number such as 2';
+  return errorAt(at, `invalid timeline ${quoted(String(given))}`, hint);
 }
 
 function parseAction(
@@ -288,11 +304,15 @@ function parseAction(
   const wanted = action ?? (isLatest ? 'promote' : 'pause');
   const known = ACTIONS.find((each) => each === wanted);
   if (known === undefined) {
-    return errorAt(at, `there is no action ${quoted(wanted)}`, `write ${ACTIONS.join(', ')}`);
+    return errorAt(
+      at,
+      `invalid recovery target action ${quoted(wanted)}`,
+      `use one of ${ACTIONS.join(', ')}`,
+    );
   }
   if (!isLatest || known === 'promote') return known;
-  const message = `PostgreSQL cannot ${known} at latest: at the end of the WAL it is promoted`;
-  return errorAt(at, message, 'write promote, or name the point that is meant');
+  const message = `action ${known} cannot be combined with latest, because PostgreSQL always promotes at the end of the WAL`;
+  return errorAt(at, message, 'use the action promote, or specify an explicit recovery target');
 }
 
 const isFinding = (part: object | string | number): part is Finding =>

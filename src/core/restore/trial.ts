@@ -114,17 +114,17 @@ export function describeTrial({
   isRemote,
 }: Pick<TrialOrder, 'kind' | 'target' | 'isRemote'>): string {
   if (kind === 'preview') return `a preview of ${describeTarget(target)}`;
-  return isRemote === true ? 'a restore test from off site' : 'a restore test';
+  return isRemote === true ? 'an off-site restore drill' : 'a restore drill';
 }
 
 /** A sentence fragment with the duration, the backup and the point reached. */
 export function outcomeText({ backup, restoredTo, durations }: TrialOutcome): string {
   const { unpackMs, recoverMs } = durations;
-  const from = backup === null ? '' : ` of backup ${backup}`;
+  const from = backup === null ? '' : ` from backup ${backup}`;
   const lsn = restoredTo?.lsn ?? null;
-  const upTo = lsn === null ? '' : `, up to ${lsn}`;
+  const upTo = lsn === null ? '' : `, up to LSN ${lsn}`;
   const at = restoredTo?.at ?? null;
-  const last = at === null ? '' : `, the last transaction being of ${at}`;
+  const last = at === null ? '' : `, last transaction at ${at}`;
   return `in ${secondsText(unpackMs + recoverMs)}${from}${upTo}${last}`;
 }
 

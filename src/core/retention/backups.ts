@@ -47,7 +47,7 @@ export function retain(archive: RetainedBackups, rules: RetentionRules, nowMs: n
   const reach = reachOf(archive, newestLineage(archive.histories));
   const verdicts = reach.map((each) => {
     const isInUse = archive.inUse.includes(each.backup.id);
-    if (isInUse) return kept(each.backup, 'it is in use');
+    if (isInUse) return kept(each.backup, 'in use');
     return isUsable(each)
       ? judgeUsable(each.backup, reach, { rules, nowMs })
       : judgeUnusable(each, reach, { rules, nowMs });
@@ -75,16 +75,17 @@ function judgeUsable(
   const { keep, maxAgeMs } = rules;
   const usable = reach.filter(isUsable).map((each) => each.backup);
   const [next, ...later] = usable.slice(usable.indexOf(backup) + 1);
-  if (next === undefined) return kept(backup, 'it is the newest usable backup');
+  if (next === undefined) return kept(backup, 'newest usable backup');
   if (keep === null && maxAgeMs === null) return kept(backup, NO_RULE);
   if (keep !== null && later.length + 1 < keep) {
-    return kept(backup, `it is one of the newest ${keep} usable ones`);
+    return kept(backup, `one of the ${keep} newest usable backups`);
   }
   if (maxAgeMs !== null) {
     const age = formatDuration(maxAgeMs);
     const isYoung = ({ stoppedAtMs }: BaseBackup): boolean => stoppedAtMs > nowMs - maxAgeMs;
-    if (isYoung(backup)) return kept(backup, `it is younger than ${age}`);
-    if (isYoung(next)) return kept(backup, `it alone leads to the points from ${age} ago on`);
+    if (isYoung(backup)) return kept(backup, `less than ${age} old`);
+    if (isYoung(next))
+      return kept(backup, `required to cover the start of the ${age} recovery window`);
   }
   return deleted(backup, whyUnwanted(rules));
 }
@@ -101,8 +102,8 @@ function judgeUnusable(
     .find((each) => judgeUsable(each.backup, reach, occasion).verdict === 'keep');
   if (oldest === undefined) return kept(backup, `no backup is usable: ${because}`);
   return backup.stoppedAtMs > oldest.backup.stoppedAtMs
-    ? kept(backup, `it may become usable yet: ${because}`)
-    : deleted(backup, `it is older than every usable one that stays, and not usable: ${because}`);
+    ? kept(backup, `unusable now, but may become usable: ${because}`)
+    : deleted(backup, `unusable and older than all retained usable backups: ${because}`);
 }
 
 /** Keeps all ancestors of retained incremental backups. */
@@ -117,7 +118,7 @@ function withChains(
       chainOf(backup, backups).chain.some(({ id }) => id === verdict.id),
     );
     if (child === undefined) return verdict;
-    return kept(verdict, `${child.id}, which stays, builds on it`);
+    return kept(verdict, `required by incremental backup ${child.id}`);
   });
 }
 
@@ -127,13 +128,15 @@ const staying = (
 ): readonly BaseBackup[] =>
   backups.filter(({ id }) => verdicts.some((each) => each.id === id && each.verdict === 'keep'));
 
-const NO_RULE = 'no rule says when backups go';
+const NO_RULE = 'no retention policy is configured';
 
 function whyUnwanted({ keep, maxAgeMs }: RetentionRules): string {
-  const count = keep === null ? [] : [`the newest ${keep} usable ones stay without it`];
+  const count = keep === null ? [] : [`exceeds the retention count of ${keep}`];
   const age =
-    maxAgeMs === null ? [] : [`no point of the last ${formatDuration(maxAgeMs)} needs it`];
-  return [...count, ...age].join(', and ');
+    maxAgeMs === null
+      ? []
+      : [`is not required for the ${formatDuration(maxAgeMs)} recovery window`];
+  return `the backup ${[...count, ...age].join(' and ')}`;
 }
 
 const kept = ({ id }: { readonly id: string }, because: string): BackupVerdict => ({

@@ -61,7 +61,7 @@ function judgeAll(
     const verdict =
       judged.find((each) => each.id === id) ?? judgeUncounted(backup, archive, { judged, rules });
     const isRead = verdict.verdict === 'delete' && inUse.includes(id);
-    return isRead ? { id, verdict: 'keep', because: 'it is in use' } : verdict;
+    return isRead ? { id, verdict: 'keep', because: 'in use' } : verdict;
   });
 }
 
@@ -78,7 +78,7 @@ export function walFloors(archive: KeptArchive, replayedLsn: Lsn | null): readon
   const verdicts = walMayGo(contents, { kept, isAnyUsable, maxAgeMs: null });
   if (replayedLsn === null) return verdicts;
   const needed = segmentAt(replayedLsn, archive.segmentBytes);
-  const because = `this server has replayed WAL up to ${replayedLsn} only`;
+  const because = `this server has only replayed WAL up to ${replayedLsn}`;
   return verdicts.map((each) => (each.below > needed ? { ...each, below: needed, because } : each));
 }
 
@@ -91,7 +91,7 @@ const retained = (archive: KeptArchive): Parameters<typeof walMayGo>[0] => ({
 const isDamaged = ({ verification }: BackupSummary): boolean => verification?.problem != null;
 const isSound = (backup: BackupSummary): boolean =>
   !isDamaged(backup) && backup.isUnverified !== true;
-const NO_RULE = 'no rule says when backups go';
+const NO_RULE = 'no retention policy is configured';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);
 
 /**
@@ -109,7 +109,7 @@ function dumpVerdicts(
   const ahead = dumps.filter(isAhead).map(({ id }): BackupVerdict => ({
     id,
     verdict: 'keep',
-    because: 'it was taken at a time that is still to come: a clock was wrong',
+    because: "the dump's timestamp is in the future, which indicates a clock error",
   }));
   const counted = dumps
     .filter((dump) => !isAhead(dump))
@@ -117,7 +117,7 @@ function dumpVerdicts(
     .map((dump, index): BackupVerdict => {
       const because = whyKept(dump, index, { ...rules, nowMs });
       return because === null
-        ? { id: dump.id, verdict: 'delete', because: 'younger dumps stay, as many as are wanted' }
+        ? { id: dump.id, verdict: 'delete', because: 'newer dumps satisfy the retention policy' }
         : { id: dump.id, verdict: 'keep', because };
     });
   return [...ahead, ...counted];
@@ -128,11 +128,11 @@ function whyKept(
   index: number,
   { keep, maxAgeMs, nowMs }: RetentionSpec & { readonly nowMs: number },
 ): string | null {
-  if (index === 0) return 'it is the newest dump';
+  if (index === 0) return 'newest dump';
   if (keep === null && maxAgeMs === null) return NO_RULE;
-  if (keep !== null && index < keep) return `it is one of the newest ${keep} dumps`;
+  if (keep !== null && index < keep) return `one of the ${keep} newest dumps`;
   return maxAgeMs !== null && endMs(dump) > nowMs - maxAgeMs
-    ? `it is younger than ${formatDuration(maxAgeMs)}`
+    ? `less than ${formatDuration(maxAgeMs)} old`
     : null;
 }
 
@@ -162,9 +162,10 @@ function judgeUncounted(
     ? staying.length > 0 && staying.every(isYounger)
     : alike.some((each) => isYounger(each) && isAsGood(each));
   const hasIncrements = backups.some(({ parent }) => parent === id);
-  if (hasIncrements || !mayGo) return { id, verdict: 'keep', because: 'it counts for no rule' };
+  if (hasIncrements || !mayGo)
+    return { id, verdict: 'keep', because: 'not counted toward the retention policy' };
   const because = isDamaged(backup)
-    ? 'it is damaged, and older than all that stay'
-    : 'it was never verified, and there are younger ones';
+    ? 'damaged and older than all retained backups'
+    : 'unverified and superseded by a newer backup';
   return { id, verdict: 'delete', because };
 }

@@ -53,7 +53,7 @@ export function walMayGo(archive: RetainedArchive, staying: StayingBackups): rea
     if (first === null) return unneeded(timeline, archive);
     const below = first.range.from;
     const name = nameOfSegment({ timeline, number: below }, archive.segmentBytes);
-    return { timeline, below, because: `${first.id} needs it from ${name} on` };
+    return { timeline, below, because: `backup ${first.id} requires WAL starting at ${name}` };
   });
 }
 
@@ -89,13 +89,13 @@ const timelinesOf = (backup: BaseBackup, histories: Histories): readonly number[
 function unneeded(timeline: number, { histories, inventory }: RetainedArchive): WalVerdict {
   const isNew = timeline > newestLineage(histories).timeline;
   if (isNew || lineageOf(timeline, histories) === null) {
-    return allOf(timeline, `where timeline ${timeline} comes from is not known`);
+    return allOf(timeline, `the history of timeline ${timeline} is unknown`);
   }
   const last = inventory.findLast((range) => range.timeline === timeline)?.to ?? -1;
   return {
     timeline,
     below: last + 1,
-    because: `no backup that stays leads to timeline ${timeline}`,
+    because: `no retained backup can be recovered to timeline ${timeline}`,
   };
 }
 
@@ -106,14 +106,14 @@ function withoutBackup(
 ): WalVerdict {
   const first = young.find((segment) => segment.timeline === timeline);
   if (maxAgeMs === null || first === undefined) return allOf(timeline, 'there is no backup');
-  const because = `there is no backup, and it is older than ${formatDuration(maxAgeMs)}`;
+  const because = `there is no backup, and the WAL is older than ${formatDuration(maxAgeMs)}`;
   return { timeline, below: first.number, because };
 }
 
 const allOf = (timeline: number, because: string): WalVerdict => ({
   timeline,
   below: 0,
-  because: `all of it stays: ${because}`,
+  because: `all WAL is retained because ${because}`,
 });
 
 const lowest = (needs: readonly Need[]): Need | null =>

@@ -62,7 +62,7 @@ export function checkAllowed(
   const taken = (at: string, port: number | undefined): Finding[] =>
     port === undefined || !ports.includes(port)
       ? []
-      : [errorAt(at, `port ${port} belongs to the operators`, 'use another port')];
+      : [errorAt(at, `port ${port} is reserved for the operators`, 'use a different port')];
   return [
     ...refused('spec.image', image, { patterns: images, option: '--allow-images' }),
     ...refused('spec.bootstrap.restore.volume', volume, {
@@ -103,7 +103,13 @@ function refusedSecret(
   patterns: readonly string[],
 ): Finding[] {
   if (name !== undefined && OWN_SECRET.test(name)) {
-    return [errorAt(at, `${quoted(name)} belongs to pgswarm`, 'name a secret of your own')];
+    return [
+      errorAt(
+        at,
+        `the secret name ${quoted(name)} is reserved by pgswarm`,
+        'use a secret that you created',
+      ),
+    ];
   }
   return refused(at, name, { patterns, option: '--allow-secrets' });
 }
@@ -117,9 +123,9 @@ interface Limit {
 function refused(at: string, name: string | undefined, { patterns, option }: Limit): Finding[] {
   if (name === undefined || patterns === null) return [];
   if (patterns.some((pattern) => isLike(name, pattern))) return [];
-  const message = `${quoted(name)} is not allowed for files from here`;
-  const like = patterns.length === 0 ? '' : `use one like ${patterns.join(' or ')}, or `;
-  const hint = `${like}allow it: pgswarm install ${option}`;
+  const message = `${quoted(name)} is not allowed in cluster files from a Git repository or watched directory`;
+  const like = patterns.length === 0 ? '' : `use a name that matches ${patterns.join(' or ')}, or `;
+  const hint = `${like}allow this name with: pgswarm install ${option}`;
   return [errorAt(at, message, hint)];
 }
 

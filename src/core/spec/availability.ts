@@ -46,15 +46,15 @@ function checkNumber({ servers, replication }: SpecDraft): Finding[] {
   return [
     warningAt(
       at,
-      `${all} must have every commit: when one standby is away, all writes wait for it`,
-      'use a smaller number, add a server, or write `durability: preferred`',
+      `${all} must acknowledge every commit, so all writes block whenever a standby is unavailable`,
+      'use a smaller number, add a server, or set `durability: preferred`',
     ),
   ];
 }
 
 function tooMany(at: string, number: number, standbys: number): Finding {
   const wanted = number === 1 ? 'a standby' : `${number} standbys`;
-  const message = `${wanted} must have every commit, and there ${standbys === 1 ? 'is' : 'are'} ${standbys || 'none'}`;
+  const message = `synchronous replication requires ${wanted}, but ${standbys === 0 ? 'none' : `only ${standbys}`} ${standbys > 1 ? 'are' : 'is'} eligible`;
   const hint =
     standbys === 0
       ? 'remove `replication.synchronous`, or add a server'
@@ -72,8 +72,8 @@ function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
     const text = parameterText(value).toLowerCase();
     const consequence = uncoveredBy(text);
     if (consequence === null) return [];
-    const message = `${consequence}: synchronous replication does not cover them, and a failover may lose them`;
-    const hint = `remove it; a session that can bear the loss sets it for itself: SET synchronous_commit = ${text}`;
+    const message = `${consequence}, so a failover may lose commits despite synchronous replication`;
+    const hint = `remove this parameter; sessions that can tolerate data loss can run: SET synchronous_commit = ${text}`;
     return [warningAt(fieldPath('spec.postgres.parameters', name), message, hint)];
   });
 }
@@ -89,10 +89,10 @@ function checkPriorities(spec: SpecDraft): Finding[] {
       const meant = nearest(name, names);
       const hint =
         meant === null
-          ? `name one of the servers: ${[...names].sort().join(', ')}`
+          ? `specify a declared server: ${[...names].sort().join(', ')}`
           : `did you mean \`${meant}\`?`;
       const at = fieldPath('spec.failover.priorities', name);
-      return errorAt(at, `there is no server ${quoted(name)}`, hint);
+      return errorAt(at, `unknown server ${quoted(name)}`, hint);
     });
 }
 
@@ -105,8 +105,8 @@ function checkCandidates(spec: SpecDraft): Finding[] {
     return [
       warningAt(
         'spec.servers',
-        `every standby is delayed on purpose: nobody can take over when ${primary} is gone`,
-        'add a server that streams, or write `failover.mode: manual`',
+        `all standbys are delayed, so none can be promoted automatically if ${primary} fails`,
+        'add a streaming standby without a delay, or set `failover.mode: manual`',
       ),
     ];
   }
@@ -115,8 +115,8 @@ function checkCandidates(spec: SpecDraft): Finding[] {
   return [
     warningAt(
       'spec.failover.priorities',
-      `every standby has priority 0: nobody can take over when ${primary} is gone`,
-      'give a standby a higher priority, or write `mode: manual`',
+      `all standbys have priority 0, so none can be promoted automatically if ${primary} fails`,
+      'give a standby a higher priority, or set `mode: manual`',
     ),
   ];
 }
@@ -126,8 +126,8 @@ function checkFailback(spec: SpecDraft): Finding[] {
   return [
     warningAt(
       'spec.failover.failback',
-      'without automatic failover there is nothing to move back: this has no effect',
-      'remove it, or write `mode: automatic`',
+      'automatic failback has no effect without automatic failover',
+      'remove this field, or set `mode: automatic`',
     ),
   ];
 }

@@ -19,8 +19,8 @@ interface Range {
 const TIMEOUT: Range = {
   minMs: 1000,
   maxMs: 10 * 60_000,
-  tooShort: 'no switchover can be done in so short a time',
-  tooLong: 'writes would be stopped too long',
+  tooShort: 'the timeout is too short for a switchover to complete',
+  tooLong: 'the timeout is too long and would allow excessive write downtime',
   usual: '10s',
 };
 
@@ -28,7 +28,7 @@ const DELAY: Range = {
   minMs: 0,
   maxMs: HOUR_MS,
   tooShort: '',
-  tooLong: 'a cluster without a primary would wait too long; `mode: manual` waits for a person',
+  tooLong: 'the failover delay is too long; to wait for a user instead, set `mode: manual`',
   usual: '0s',
 };
 
@@ -36,8 +36,8 @@ const DELAY: Range = {
 const FAILBACK_AFTER: Range = {
   minMs: 10_000,
   maxMs: 7 * 24 * HOUR_MS,
-  tooShort: 'a server that has only just come back may be gone again in a moment',
-  tooLong: 'nobody would expect the role to move by itself after so long a time',
+  tooShort: 'the failback delay is too short to show that the recovered server is stable',
+  tooLong: 'the failback delay is too long and would cause an unexpected switchover',
   usual: '5m',
 };
 
@@ -47,8 +47,8 @@ const FAILBACK_AFTER: Range = {
 const ARCHIVE_TIMEOUT: Range = {
   minMs: 1000,
   maxMs: 24 * HOUR_MS,
-  tooShort: 'an almost empty segment every moment would fill the archive',
-  tooLong: 'a loss of all servers would take everything since then with it',
+  tooShort: 'the timeout is too short and would fill the archive with nearly empty segments',
+  tooLong: 'the timeout is too long and would delay the archiving of complete segments excessively',
   usual: '5m',
 };
 
@@ -56,8 +56,8 @@ const ARCHIVE_TIMEOUT: Range = {
 const RETENTION_AGE: Range = {
   minMs: HOUR_MS,
   maxMs: 100 * 365 * 24 * HOUR_MS,
-  tooShort: 'a mistake would be out of reach before anybody has noticed it',
-  tooLong: 'that is for ever; leave `maxAge` out',
+  tooShort: 'the retention period is too short to notice a mistake and recover from it',
+  tooLong: 'the retention period is too long; omit `maxAge` if you need no age limit',
   usual: 'to keep everything',
 };
 
@@ -65,8 +65,8 @@ const RETENTION_AGE: Range = {
 const APPLY_DELAY: Range = {
   minMs: 1000,
   maxMs: 24 * 24 * HOUR_MS,
-  tooShort: 'nobody would notice a mistake in so short a time',
-  tooLong: 'PostgreSQL cannot wait so long',
+  tooShort: 'the apply delay is too short to protect against mistakes',
+  tooLong: 'the apply delay exceeds the supported maximum',
   usual: '0s',
 };
 
@@ -74,8 +74,8 @@ const APPLY_DELAY: Range = {
 const WINDOW: Range = {
   minMs: 10 * 60_000,
   maxMs: 7 * 24 * HOUR_MS,
-  tooShort: 'the operator could miss it while it is busy with something else',
-  tooLong: 'that is always; use a schedule with a shorter one',
+  tooShort: 'the update window is so short that a busy operator could miss it',
+  tooLong: 'the update window is too long; schedule a shorter window',
   usual: '2h',
 };
 
@@ -140,7 +140,7 @@ const unlessZero =
 
 function within({ minMs, maxMs, tooShort, tooLong, usual }: Range): Check {
   const [least, most] = [formatDuration(minMs), formatDuration(maxMs)];
-  const hint = `use something from ${least} to ${most}; the default is ${usual}`;
+  const hint = `use a value between ${least} and ${most}; the default is ${usual}`;
   return (at, ms) => {
     if (ms < minMs) return [errorAt(at, tooShort, hint)];
     return ms > maxMs ? [errorAt(at, tooLong, hint)] : [];

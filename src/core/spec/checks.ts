@@ -79,8 +79,8 @@ function checkServers(spec: SpecDraft, cluster: string | undefined): Finding[] {
     const twin = first.get(name);
     if (twin === undefined) first.set(name, at);
     else {
-      const message = `there is a server ${name} already, at ${twin}`;
-      findings.push(errorAt(`${at}.name`, message, 'give each server a name of its own'));
+      const message = `server ${name} is already declared at ${twin}`;
+      findings.push(errorAt(`${at}.name`, message, 'give each server a unique name'));
     }
     return [...findings, ...checkNameLength(at, name, cluster)];
   });
@@ -88,8 +88,8 @@ function checkServers(spec: SpecDraft, cluster: string | undefined): Finding[] {
 
 function checkLabels(at: string, node: Draft<NodeChoice> | undefined): Finding[] {
   if (node?.labels === undefined || Object.keys(node.labels).length > 0) return [];
-  const hint = 'name a label that one node carries, such as `labels: { rack: b }`';
-  return [errorAt(`${at}.node.labels`, 'no label is given, and that fits every node', hint)];
+  const hint = 'specify a label that identifies one node, such as `labels: { rack: b }`';
+  return [errorAt(`${at}.node.labels`, 'an empty label selector matches every node', hint)];
 }
 
 /** TCP ports used by Swarm itself. */
@@ -97,8 +97,8 @@ const SWARM_PORTS: readonly number[] = [2377, 7946];
 
 function checkPort(at: string, port: number | undefined): Finding[] {
   if (port === undefined || !SWARM_PORTS.includes(port)) return [];
-  const hint = `use another one, such as ${POSTGRES_PORT}`;
-  return [errorAt(at, `Swarm itself listens on port ${port} of every node`, hint)];
+  const hint = `use a different port, such as ${POSTGRES_PORT}`;
+  return [errorAt(at, `port ${port} is reserved by Docker Swarm`, hint)];
 }
 
 /** Swarm limits service names to the length of a DNS label. */
@@ -108,8 +108,10 @@ function checkNameLength(at: string, name: string, cluster: string | undefined):
   const excess =
     cluster === undefined ? 0 : serviceName(cluster, name).length - SERVICE_NAME_LENGTH_MAX;
   if (excess <= 0) return [];
-  const message = `the names of the cluster and of the server ${quoted(name)} are too long together`;
-  return [errorAt(`${at}.name`, message, `shorten one of them by ${excess} characters`)];
+  const message = `the cluster name and the server name ${quoted(name)} are too long to form a service name`;
+  return [
+    errorAt(`${at}.name`, message, `shorten the cluster or server name by ${excess} characters`),
+  ];
 }
 
 /**
@@ -133,8 +135,8 @@ function checkServiceNames(
   return numbered(spec).flatMap(({ at, server: { name } }) => {
     const owner = name === undefined ? undefined : taken.get(serviceName(cluster, name));
     if (name === undefined || owner === undefined) return [];
-    const message = `the service ${serviceName(cluster, name)} belongs to ${owner}`;
-    return [errorAt(`${at}.name`, message, 'give the server another name')];
+    const message = `the service name ${serviceName(cluster, name)} is already used by ${owner}`;
+    return [errorAt(`${at}.name`, message, 'give the server a different name')];
   });
 }
 
@@ -165,8 +167,8 @@ function checkPlaces(
     );
     const place = places.find((each) => each !== null && taken.has(each.key)) ?? null;
     if (place === null) return [];
-    const message = `port ${port} of ${place.node} belongs to ${taken.get(place.key) ?? ''}`;
-    return [errorAt(`spec.endpoint.${field}`, message, 'use another port')];
+    const message = `port ${port} on ${place.node} is already used by ${taken.get(place.key) ?? ''}`;
+    return [errorAt(`spec.endpoint.${field}`, message, 'use a different port')];
   });
   const servers = numbered(spec).flatMap(({ at, server: { name, node, port } }) => {
     const place = placeOf(node, port, nodes);
@@ -176,8 +178,8 @@ function checkPlaces(
       taken.set(place.key, name === undefined ? at : `server ${name}`);
       return [];
     }
-    const message = `port ${port ?? DEFAULTS.servers.port} of ${place.node} belongs to ${owner}`;
-    return [errorAt(`${at}.port`, message, 'use another port, or another node')];
+    const message = `port ${port ?? DEFAULTS.servers.port} on ${place.node} is already used by ${owner}`;
+    return [errorAt(`${at}.port`, message, 'use a different port or node')];
   });
   return [...servers, ...endpoints];
 }
@@ -231,8 +233,8 @@ function checkPrimary(spec: SpecDraft): Finding[] {
   if (primary === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(primary)) return [];
   const known = [...names].sort().join(', ');
-  const message = `there is no server ${quoted(primary)}`;
-  return [errorAt('spec.primary', message, `name one of the servers: ${known}`)];
+  const message = `unknown server ${quoted(primary)}`;
+  return [errorAt('spec.primary', message, `specify a declared server: ${known}`)];
 }
 
 // ── network ──────────────────────────────────────────────────────────────────────────────────
@@ -266,7 +268,7 @@ function checkSubnet(
   const { subnet } = parsed;
   const isInForce = others.some((each) => each.cluster === cluster && each.subnet === text);
   const taken = takenSubnets(cluster, others, around);
-  const another = `use another private range that nothing else uses, such as ${freeSubnet(taken, around)}`;
+  const another = `choose an unused private range, such as ${freeSubnet(taken, around)}`;
   return [
     ...checkRange(at, subnet, another),
     ...checkSize(at, subnet, spec.servers?.length ?? 1),
@@ -284,17 +286,17 @@ function checkSubnet(
 function checkMachines(at: string, subnet: Subnet, around: Around, another: string): Finding[] {
   const node = nodeInside(subnet, around);
   if (node === undefined) return [];
-  const message = `${formatSubnet(subnet)} holds ${node.address}, the address of node ${node.hostname}: the servers cannot reach it, nor answer it`;
+  const message = `${formatSubnet(subnet)} contains ${node.address}, the address of node ${node.hostname}, so the servers cannot communicate with that node`;
   return [warningAt(at, message, another)];
 }
 
 function checkRange(at: string, subnet: Subnet, another: string): Finding[] {
   const text = formatSubnet(subnet);
   if (UNUSABLE.some((unusable) => overlaps(subnet, unusable))) {
-    return [errorAt(at, `${text} holds addresses that no network can have`, another)];
+    return [errorAt(at, `${text} contains reserved addresses`, another)];
   }
   if (PRIVATE.some((outer) => contains(outer, subnet))) return [];
-  const message = `${text} is not a private range: the servers cannot reach what really has these addresses`;
+  const message = `${text} is not a private range, so the servers cannot reach the public hosts that use these addresses`;
   return [warningAt(at, message, another)];
 }
 
@@ -302,8 +304,14 @@ function checkSize(at: string, subnet: Subnet, servers: number): Finding[] {
   const needed = ADDRESSES_OF_A_NETWORK + ADDRESSES_OF_A_SERVER * servers;
   if (sizeOf(subnet) >= needed) return [];
   const prefix = 32 - Math.ceil(Math.log2(needed));
-  const message = `${formatSubnet(subnet)} has ${sizeOf(subnet)} addresses, and ${servers} servers need ${needed}`;
-  return [errorAt(at, message, `use a /${prefix} or larger; a /24 has room for every cluster`)];
+  const message = `${formatSubnet(subnet)} has ${sizeOf(subnet)} addresses, but ${servers} servers need ${needed}`;
+  return [
+    errorAt(
+      at,
+      message,
+      `use a /${prefix} or larger subnet; a /24 is large enough for any cluster`,
+    ),
+  ];
 }
 
 // ── PostgreSQL ───────────────────────────────────────────────────────────────────────────────
@@ -334,23 +342,23 @@ function checkPostgres(spec: SpecDraft): Finding[] {
 function checkVersion({ postgres }: SpecDraft, present: number | undefined): Finding[] {
   const wanted = postgres?.version;
   if (wanted === undefined || present === undefined || wanted === present) return [];
-  const message = `the data of this cluster is of PostgreSQL ${present}, and no other major version reads it`;
-  const hint = `write ${present}; for ${wanted} make a new cluster, and load a dump of this one`;
+  const message = `the major version cannot be changed: this cluster's data was initialized by PostgreSQL ${present}`;
+  const hint = `keep version ${present}; to move to ${wanted}, create a new cluster and load a dump of this cluster`;
   return [errorAt('spec.postgres.version', message, hint)];
 }
 
 function checkTaken(at: string, name: string | undefined, taken: readonly string[]): Finding[] {
   if (name === undefined) return [];
-  const hint = 'use another name, such as app';
+  const hint = 'use a different name, such as app';
   if (!/^[a-z_][a-z0-9_]{0,62}$/.test(name)) {
-    const message = `${quoted(name)} is not a plain PostgreSQL name`;
-    return [errorAt(at, message, 'use small letters, digits and `_`, at most 63 characters')];
+    const message = `invalid PostgreSQL identifier ${quoted(name)}`;
+    return [errorAt(at, message, 'use at most 63 lowercase letters, digits and underscores')];
   }
   const prefix = ['pg_', 'pgswarm_'].find((start) => name.startsWith(start));
   if (prefix !== undefined) {
     const owner = prefix === 'pg_' ? 'PostgreSQL' : 'pgswarm';
-    return [errorAt(at, `names that start with ${prefix} belong to ${owner}`, hint)];
+    return [errorAt(at, `names that start with ${prefix} are reserved by ${owner}`, hint)];
   }
   if (!taken.includes(name)) return [];
-  return [errorAt(at, `${quoted(name)} has a meaning of its own in PostgreSQL`, hint)];
+  return [errorAt(at, `the name ${quoted(name)} is reserved by PostgreSQL`, hint)];
 }

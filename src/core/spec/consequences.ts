@@ -27,7 +27,7 @@ function retentionTightened(before: RetentionSpec, after: RetentionSpec): readon
   const kept = (rules: RetentionSpec): string =>
     [
       ...(rules.keep === null ? [] : [`the newest ${rules.keep}`]),
-      ...(rules.maxAgeMs === null ? [] : [`what ${formatDuration(rules.maxAgeMs)} need`]),
+      ...(rules.maxAgeMs === null ? [] : [`a ${formatDuration(rules.maxAgeMs)} recovery window`]),
     ].join(' and ') || 'everything';
   const isTighter = (from: number | null, to: number | null): boolean =>
     to === null ? from !== null : from !== null && to < from;
@@ -36,7 +36,7 @@ function retentionTightened(before: RetentionSpec, after: RetentionSpec): readon
     kept(after) !== 'everything' &&
     (isTighter(before.keep, after.keep) || isTighter(before.maxAgeMs, after.maxAgeMs));
   if (!isFirst && !isLess) return [];
-  const text = `backups, and WAL before the oldest that stays, are deleted from every archive (kept: ${kept(before)} → ${kept(after)})`;
+  const text = `backups and WAL outside the new retention policy will be deleted from every archive (retained: ${kept(before)} → ${kept(after)})`;
   return [{ isFinal: true, text }];
 }
 
@@ -46,10 +46,10 @@ function protectionGivenUp(before: Spec, after: Spec): readonly Consequence[] {
   const isWatched = ({ failover }: Spec): boolean => failover.mode === 'automatic';
   return [
     ...(isSafe(before) && !isSafe(after)
-      ? [mind('from then on a failover may lose commits that clients were told of')]
+      ? [mind('after this change, a failover may lose acknowledged commits')]
       : []),
     ...(isWatched(before) && !isWatched(after)
-      ? [mind(`from then on nobody takes over by itself when ${after.primary} is lost`)]
+      ? [mind(`after this change, no standby is promoted automatically if ${after.primary} fails`)]
       : []),
   ];
 }
@@ -77,7 +77,7 @@ function serverChanged(server: ServerSpec, after: Spec): readonly Consequence[] 
   if (JSON.stringify(now.node) === JSON.stringify(server.node)) return [];
   return [
     mind(
-      `the data of ${name} does not move with it: its volumes stay on the old node, and it begins with those of the new one`,
+      `the data of ${name} will not be moved: its volumes remain on the old node, and the server will use volumes on the new node`,
     ),
   ];
 }

@@ -298,7 +298,7 @@ function parametersAsText(
 function nodeSelector({ hostname, id, labels }: NodeChoice): NodeSelector {
   if (hostname !== undefined) return { hostname };
   if (id !== undefined) return { id };
-  if (labels === undefined) throw new Error('a node is chosen by hostname, id or labels');
+  if (labels === undefined) throw new Error('a node selector requires hostname, id or labels');
   return { labels: Object.fromEntries(Object.entries(labels).sort(([a], [b]) => compare(a, b))) };
 }
 

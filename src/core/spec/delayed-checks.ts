@@ -38,8 +38,8 @@ function lateFields({ replication, applyDelay }: ServerDraft): readonly string[]
 /** A streaming standby needs hot standby, because pgswarm monitors it with queries. */
 function checkWarm(at: string, { replication, hotStandby }: ServerDraft): Finding[] {
   if (hotStandby !== false || replication === 'archive') return [];
-  const message = 'a standby that streams must answer queries: it may have to take over';
-  return [errorAt(`${at}.hotStandby`, message, 'remove it, or write `replication: archive`')];
+  const message = 'a streaming standby requires hot standby, because it may have to be promoted';
+  return [errorAt(`${at}.hotStandby`, message, 'remove this field, or set `replication: archive`')];
 }
 
 /** A delayed standby cannot be the declared primary or have a positive failover priority. */
@@ -49,14 +49,14 @@ function checkDuty(server: ServerDraft, { primary, failover }: SpecDraft): Findi
   const why = `${name} has ${lateFields(server).join(' and ')}`;
   const findings: Finding[] = [];
   if (name === primary) {
-    const message = `${why}: it follows a primary, and cannot be it`;
-    const hint = 'declare a server that streams, or remove that';
+    const message = `${why}, so it is a delayed standby and cannot be the primary`;
+    const hint = 'choose a different primary, or remove the settings that delay this server';
     findings.push(errorAt('spec.primary', message, hint));
   }
   if ((failover?.priorities?.[name] ?? 0) > 0) {
-    const message = `${why}: it never takes over by itself`;
+    const message = `${why}, so it is never promoted automatically`;
     const at = fieldPath('spec.failover.priorities', name);
-    findings.push(errorAt(at, message, 'remove the priority, or write 0'));
+    findings.push(errorAt(at, message, 'remove the priority, or set it to 0'));
   }
   return findings;
 }
@@ -69,6 +69,8 @@ function checkFeed(
   const timeout = parseDuration(archive?.timeout ?? DEFAULTS.archive.timeout);
   const isUnbounded = timeout.kind === 'value' && timeout.value === 0;
   if (replication !== 'archive' || !isUnbounded) return [];
-  const message = `${name ?? 'it'} gets only whole segments of WAL: while little is written it may fall behind by days`;
-  return [warningAt(`${at}.replication`, message, 'write an `archive.timeout`, such as 5m')];
+  const message = `${name ?? 'this server'} receives only complete WAL segments, so it may lag by days when write activity is low`;
+  return [
+    warningAt(`${at}.replication`, message, 'set `archive.timeout` to a nonzero value, such as 5m'),
+  ];
 }

@@ -179,19 +179,19 @@ const plus = (a: Range, b: Range): Range => ({
 
 function caveatOf(spec: Spec, successors: readonly ServerSpec[], isApart: boolean): string | null {
   const { primary, cluster, failover } = spec;
-  if (successors.length === 0) return `there is no server that could take over from ${primary}`;
+  if (successors.length === 0) return `no standby is eligible to replace ${primary}`;
   if (failover.mode === 'manual') {
-    return `nobody takes over by itself (failover.mode is manual): pgswarm promote ${cluster} SERVER`;
+    return `no standby is promoted automatically (failover.mode is manual); use: pgswarm promote ${cluster} SERVER`;
   }
   if (isApart) return null;
-  return `nobody takes over when the node of ${primary} is lost: every server is there`;
+  return `all failover candidates are on the same node as ${primary}, so none can take over if that node fails`;
 }
 
 // ── loss ─────────────────────────────────────────────────────────────────────────────────────
 
 function lossOf(spec: Spec, isAutomatic: boolean): LossExpected {
   if (spec.sharedStorage !== undefined) {
-    return { bytesMax: 0, because: 'every server goes on with the same data' };
+    return { bytesMax: 0, because: 'all servers use the same data on shared storage' };
   }
   const { synchronous } = spec.replication;
   const alone = lossOfAsynchronous(spec, isAutomatic);
@@ -200,22 +200,28 @@ function lossOf(spec: Spec, isAutomatic: boolean): LossExpected {
   const awaited = number === 1 ? 'a standby' : `${number} standbys`;
   const uncovered = uncoveredText(spec);
   if (uncovered !== null) {
-    const while_ = durability === 'required' ? '' : ' while one streams';
-    return { bytesMax: null, because: `${uncovered}; any other waits for ${awaited}${while_}` };
+    const while_ = durability === 'required' ? '' : ' as long as a standby is streaming';
+    return {
+      bytesMax: null,
+      because: `${uncovered}; all other commits wait for ${awaited}${while_}`,
+    };
   }
   const because = `each commit waits for ${awaited}`;
   return durability === 'required'
     ? { bytesMax: 0, because }
-    : { ...alone, because: `${because} while one streams; when none does: ${alone.because}` };
+    : {
+        ...alone,
+        because: `${because} as long as a standby is streaming; otherwise, ${alone.because}`,
+      };
 }
 
 function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): LossExpected {
   if (!isAutomatic) {
-    return { bytesMax: 0, because: 'nobody is promoted before a person has accepted what is lost' };
+    return { bytesMax: 0, because: 'no standby is promoted until a user accepts any data loss' };
   }
   const unheard = formatDuration(leaseTimes(failover.ttlMs).goneAtMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
-  const because = `${known}, and what is acknowledged by a primary that nobody hears, for ${unheard} at most`;
+  const because = `${known}, plus up to ${unheard} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };
 }
 
@@ -225,9 +231,9 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): LossExpec
 function walRoom({ postgres: { parameters } }: Spec, volumeBytes: number | null): Room {
   const own = parameters['max_wal_size'] ?? '1GB';
   const slots = parameters['max_slot_wal_keep_size'];
-  const usual = `${own} (max_wal_size); while a standby is away`;
+  const usual = `${own} (max_wal_size); while a standby is disconnected,`;
   if (slots !== undefined) {
-    const bound = slots.trim() === '-1' ? 'WAL without a bound' : slots;
+    const bound = slots.trim() === '-1' ? 'unlimited' : slots;
     const sizes = [bytesOf(own), bytesOf(slots)];
     return {
       bytesMax: sizes.includes(null) ? null : Math.max(...sizes.map(Number)),
@@ -236,8 +242,8 @@ function walRoom({ postgres: { parameters } }: Spec, volumeBytes: number | null)
   }
   if (volumeBytes === null) {
     const least = formatSize(slotWalMegabytes(0) * MEGABYTE);
-    const share = `${SLOT_WAL_SHARE * 100} % of the volume or ${least}`;
-    return { bytesMax: null, because: `${usual} ${share}, whichever is more` };
+    const share = `${SLOT_WAL_SHARE * 100}% of the volume or ${least}`;
+    return { bytesMax: null, because: `${usual} ${share}, whichever is larger` };
   }
   const bytes = slotWalMegabytes(volumeBytes) * MEGABYTE;
   return {
@@ -262,19 +268,19 @@ const roughly = (bytes: number): string =>
 function archiveRoom({ archive, backup, servers }: Spec): Room {
   const { keep, maxAgeMs } = backup.retention;
   const wanted = [
-    ...(keep === null ? [] : [`the newest ${keep}`]),
-    ...(maxAgeMs === null ? [] : [`every point of the last ${formatDuration(maxAgeMs)}`]),
+    ...(keep === null ? [] : [`the newest ${keep === 1 ? 'backup' : `${keep} backups`}`]),
+    ...(maxAgeMs === null ? [] : [`a ${formatDuration(maxAgeMs)} recovery window`]),
   ];
   const kept =
     wanted.length === 0
-      ? 'all kept for ever (no spec.backup.retention)'
-      : `kept for ${wanted.join(' and ')}`;
+      ? 'retained indefinitely (spec.backup.retention is not set)'
+      : `retaining ${wanted.join(' and ')}`;
   const isClosedEarly = servers.some(({ late }) => late?.replication === 'archive');
   const idle =
     archive.timeoutMs === 0 || !isClosedEarly
       ? ''
-      : `; archive.timeout alone makes up to ${idlePerDay(archive.timeoutMs)} a day`;
-  const because = `backups and WAL, before compression (${archive.compression}), ${kept}${idle}`;
+      : `; archive.timeout alone generates up to ${idlePerDay(archive.timeoutMs)} per day before compression`;
+  const because = `backups and WAL (compression: ${archive.compression}), ${kept}${idle}`;
   return { bytesMax: null, because };
 }
 

@@ -46,7 +46,7 @@ export function takenSubnets(
     ...networks
       .filter(({ name }) => !own.has(name))
       .flatMap(({ name, subnets }) =>
-        subnets.flatMap((subnet) => taken(subnet, `the subnet of Docker’s network ${name}`)),
+        subnets.flatMap((subnet) => taken(subnet, `the subnet of Docker network ${name}`)),
       ),
   ];
 }

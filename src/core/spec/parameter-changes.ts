@@ -45,11 +45,11 @@ type Settings = Pick<PostgresSpec, 'version' | 'parameters'>;
 /** Describes for a plan how a parameter change takes effect. */
 export function effectOf(name: string, before: Settings, after: Settings): string {
   const plain = name.toLowerCase();
-  if (plain.includes('.')) return 'reload; restart where its extension asks for one';
+  if (plain.includes('.')) return 'reload, or restart if the extension requires it';
   if (!takesRestart(plain, after.version)) return 'reload';
   return isLowered(plain, before.parameters, after.parameters)
-    ? 'restart, the primary first'
-    : 'restart, the standbys first';
+    ? 'restart, primary first'
+    : 'restart, standbys first';
 }
 
 type Parameters = Readonly<Record<string, string>>;

@@ -88,12 +88,15 @@ function judge(name: string, text: string, version: number, forms: ParameterForm
   const message = `PostgreSQL ${version} has no parameter ${name}`;
   const others = all.flatMap(({ versions }) => versions);
   if (others.length > 0) {
-    return { message, hint: `remove it: only PostgreSQL ${others.join(', ')} has it` };
+    return {
+      message,
+      hint: `remove this parameter, which exists only in PostgreSQL ${others.join(', ')}`,
+    };
   }
   const names = Object.keys(forms).filter((each) => isIn(forms[each], version));
   const meant = nearest(name, names);
-  if (meant !== null) return { message, hint: `write ${meant}` };
-  return { message, hint: 'look for its name in the manual', isPerhaps: true };
+  if (meant !== null) return { message, hint: `did you mean ${meant}?` };
+  return { message, hint: 'check the parameter name in the PostgreSQL manual', isPerhaps: true };
 }
 
 /** File modes: PostgreSQL's manual writes them in octal, with a leading 0. */
@@ -123,7 +126,9 @@ const isIn = (forms: readonly ParameterForm[] = [], version: number): boolean =>
 function judgeValue(name: string, text: string, form: ParameterForm): Wrong | null {
   switch (form.type) {
     case 'bool':
-      return isBoolean(text) ? null : { message: `${name} is on or off`, hint: 'write on or off' };
+      return isBoolean(text)
+        ? null
+        : { message: `${name} requires a Boolean value`, hint: 'use on or off' };
     case 'enum':
       return judgeWord(name, text, form.values ?? []);
     case 'integer':
@@ -149,16 +154,17 @@ function judgeWord(name: string, text: string, values: readonly string[]): Wrong
   const known = values.flatMap((value) => [value.toLowerCase(), ...(UNNAMED[value] ?? [])]);
   if (known.includes(word)) return null;
   const meant = nearest(text, values);
-  const hint = `write ${meant ?? `one of ${values.join(', ')}`}`;
-  return { message: `${name} cannot be ${quoted(text)}`, hint };
+  const hint = `use ${meant ?? `one of ${values.join(', ')}`}`;
+  return { message: `invalid value ${quoted(text)} for ${name}`, hint };
 }
 
 function judgeNumber(name: string, text: string, form: ParameterForm): Wrong | null {
   const { unit = '' } = form;
   const [, digits, written = ''] = NUMBER.exec(text) ?? [];
   if (digits === undefined) {
-    const hint = unit === '' ? 'write a number' : `write a number, with a unit: ${exampleOf(unit)}`;
-    return { message: `${name} ${quoted(text)} is not a number`, hint };
+    const hint =
+      unit === '' ? 'specify a number' : `specify a number with a unit, such as ${exampleOf(unit)}`;
+    return { message: `invalid value ${quoted(text)} for ${name}: expected a number`, hint };
   }
   const factor = written === '' ? 1 : factorOf(written, unit);
   if (factor === null) return wrongUnit(name, text, { digits, written, unit });
@@ -179,8 +185,8 @@ function judgeRange(
   if (kept >= min && kept <= max) return null;
   const range = `${min}${unitText(unit)} to ${max}${unitText(unit)}`;
   return {
-    message: `${name} ${quoted(text)} is out of range`,
-    hint: `write a value from ${range}`,
+    message: `value ${quoted(text)} is out of range for ${name}`,
+    hint: `use a value from ${range}`,
   };
 }
 
@@ -220,14 +226,17 @@ function wrongUnit(
 ): Wrong {
   const units = Object.keys(kindOf(unit) ?? {});
   if (units.length === 0) {
-    return { message: `${name} ${quoted(text)}: it has no unit`, hint: `write ${digits}` };
+    return {
+      message: `invalid value ${quoted(text)} for ${name}: this parameter does not accept a unit`,
+      hint: `use ${digits}`,
+    };
   }
   const word = written.toLowerCase();
   const meant = units.find(
     (each) => each.toLowerCase() === word || SPELLINGS[each]?.includes(word) === true,
   );
-  const message = `${name} ${quoted(text)}: PostgreSQL does not know the unit ${written}`;
-  const hint = meant === undefined ? `use one of ${units.join(', ')}` : `write ${digits}${meant}`;
+  const message = `invalid value ${quoted(text)} for ${name}: unknown unit ${written}`;
+  const hint = meant === undefined ? `use one of ${units.join(', ')}` : `use ${digits}${meant}`;
   return { message, hint };
 }
 

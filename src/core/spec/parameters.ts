@@ -13,89 +13,93 @@ interface OwnedParameter {
   readonly instead: string;
 }
 
-const REMOVE = 'remove it';
-const LOGS = 'remove it and read the log with `docker service logs`';
-const role =
-  'it says whom a standby follows, and pgswarm changes that with every change of primary';
-const archive = 'every server archives its WAL, and restores from its own and its peers’ archives';
-const place = 'pgswarm decides where the files of a server are';
-const logs = 'the log goes to the container, in the form that pgswarm reads';
-const recovery = 'it ends recovery at a point; a standby follows its primary for ever';
-const crash = 'without it a crash or a copy leaves pages that are silently wrong';
-const liveness = 'pgswarm sets how soon a server that is gone is noticed';
-const tls = 'pgswarm makes the certificates';
+const REMOVE = 'remove this parameter';
+const LOGS = 'remove this parameter, and read the log with `docker service logs`';
+const role = "each standby's upstream is reconfigured whenever the primary changes";
+const archive = "every server archives its WAL and restores WAL from the cluster's archives";
+const place = "the locations of a server's files are fixed";
+const logs = "logs must go to the container's output in a format that pgswarm can parse";
+const recovery = 'standbys must remain in recovery indefinitely';
+const crash =
+  'disabling this parameter can cause silent data corruption after a crash or in a backup';
+const liveness = 'this parameter determines how quickly a failed server is detected';
+const tls = 'TLS certificates are configured automatically';
 
 const OWNED: readonly OwnedParameter[] = [
   { name: 'primary_conninfo', reason: role, instead: 'set `spec.primary`' },
   { name: 'primary_slot_name', reason: role, instead: 'set `spec.primary`' },
   {
     name: 'wal_receiver_create_temp_slot',
-    reason: 'every standby has a slot of its own that outlives its connection',
+    reason: 'every standby uses a permanent replication slot',
     instead: REMOVE,
   },
   {
     name: 'sync_replication_slots',
-    reason: 'pgswarm decides which slots a server has',
+    reason: 'replication slots are maintained automatically',
     instead: REMOVE,
   },
   {
     name: 'recovery_min_apply_delay',
-    reason: 'a standby that is delayed on purpose can never become primary in time',
-    instead: 'set `applyDelay` of a server under `spec.servers`',
+    reason: 'delaying every standby would prevent a timely failover',
+    instead: 'set `applyDelay` for an individual server under `spec.servers`',
   },
   { name: 'recovery_target*', reason: recovery, instead: REMOVE },
   { name: 'recovery_end_command', reason: recovery, instead: REMOVE },
   {
     name: 'promote_trigger_file',
-    reason: 'PostgreSQL 16 and later do not have it',
+    reason: 'trigger files are not used for promotion, and were removed in PostgreSQL 16',
     instead: 'set `spec.primary`',
   },
   { name: 'archive_timeout', reason: archive, instead: 'set `spec.archive.timeout`' },
   { name: 'restore_command', reason: archive, instead: REMOVE },
-  { name: 'archive_*', reason: archive, instead: 'remove it; see `spec.archive`' },
+  {
+    name: 'archive_*',
+    reason: archive,
+    instead: 'remove this parameter, and configure archiving in `spec.archive`',
+  },
   {
     name: 'synchronous_standby_names',
-    reason: 'pgswarm names the standbys that are there, and changes that as they come and go',
+    reason: 'the list of synchronous standbys is updated as standbys connect and disconnect',
     instead: 'set `spec.replication.synchronous`',
   },
   {
     name: 'hot_standby',
-    reason: 'pgswarm asks the standbys how far they are',
-    instead: 'set `hotStandby` of a server under `spec.servers`',
+    reason: 'standbys must accept the queries that monitor replication',
+    instead: 'set `hotStandby` for an individual server under `spec.servers`',
   },
   {
     name: 'wal_log_hints',
-    reason: 'an old primary can be rewound only with it or with checksums',
-    instead: 'remove it; pgswarm sets it',
+    reason: 'pg_rewind requires this parameter or data checksums to rewind a former primary',
+    instead: 'remove this parameter; pgswarm always enables it',
   },
   {
     name: 'port',
     reason: 'PostgreSQL always listens on 5432 in its container',
-    instead: 'set `port` of the server under `spec.servers`',
+    instead: "set the server's `port` under `spec.servers`",
   },
   {
     name: 'listen_addresses',
-    reason: 'the other servers and the published port must reach it',
-    instead: 'say who may connect in `spec.postgres.hba`',
+    reason: 'PostgreSQL must be reachable from the other servers and through the published port',
+    instead: 'restrict client access in `spec.postgres.hba`',
   },
   {
     name: 'unix_socket_*',
-    reason: 'pgswarm itself connects through the socket',
+    reason: 'the instance manager connects through the Unix-domain socket',
     instead: REMOVE,
   },
   { name: 'data_directory', reason: place, instead: REMOVE },
   { name: 'config_file', reason: place, instead: REMOVE },
-  { name: 'hba_file', reason: place, instead: 'write the lines in `spec.postgres.hba`' },
+  { name: 'hba_file', reason: place, instead: 'list the rules in `spec.postgres.hba`' },
   { name: 'ident_file', reason: place, instead: REMOVE },
   { name: 'external_pid_file', reason: place, instead: REMOVE },
   {
     name: 'include*',
-    reason: 'a file that is not in the spec would differ from server to server',
-    instead: 'write the parameters here',
+    reason: 'an included file could differ between servers',
+    instead: 'set parameters directly in `spec.postgres.parameters`',
   },
   {
     name: 'cluster_name',
-    reason: 'it is the name under which the primary knows a standby',
+    reason: 'the primary identifies each standby by this name',
     instead: REMOVE,
   },
   { name: 'logging_collector', reason: logs, instead: LOGS },
@@ -109,12 +113,16 @@ const OWNED: readonly OwnedParameter[] = [
   { name: 'wal_retrieve_retry_interval', reason: liveness, instead: REMOVE },
   {
     name: 'allow_alter_system',
-    reason: 'what is set by hand on one server would differ from the others',
-    instead: 'write the parameters here',
+    reason: 'ALTER SYSTEM would cause settings to differ between servers',
+    instead: 'set parameters directly in `spec.postgres.parameters`',
   },
-  { name: 'event_source', reason: 'it is for Windows', instead: REMOVE },
+  { name: 'event_source', reason: 'this parameter applies only to Windows', instead: REMOVE },
   { name: 'syslog_*', reason: logs, instead: LOGS },
-  { name: 'fsync', reason: crash, instead: 'remove it; for speed see `synchronous_commit`' },
+  {
+    name: 'fsync',
+    reason: crash,
+    instead: 'remove this parameter; for faster commits, consider `synchronous_commit`',
+  },
   { name: 'full_page_writes', reason: crash, instead: REMOVE },
   { name: 'ssl', reason: tls, instead: 'see `spec.tls`' },
   { name: 'ssl_*', reason: tls, instead: 'see `spec.tls`' },
@@ -163,22 +171,23 @@ export function checkParameters(
 const sameTwice = (at: string, name: string, twin: string): Finding =>
   errorAt(
     at,
-    `${quoted(name)} is the same parameter as ${quoted(twin)}: PostgreSQL does not tell capitals from small letters`,
-    'keep one of them',
+    `${quoted(name)} is the same parameter as ${quoted(twin)}, because parameter names are case-insensitive`,
+    'remove the duplicate',
   );
 
 function checkName(at: string, name: string): Finding[] {
   const plain = name.toLowerCase();
   if (!NAME.test(name)) {
-    const hint = 'use the name as in postgresql.conf: letters, digits and `_`';
-    return [errorAt(at, `${quoted(name)} is not a name of a parameter`, hint)];
+    const hint =
+      'use the name from postgresql.conf, which consists of letters, digits and underscores';
+    return [errorAt(at, `invalid parameter name ${quoted(name)}`, hint)];
   }
   if (PRESETS.has(plain)) {
-    return [errorAt(at, `${plain} is a preset of PostgreSQL that no file can set`, REMOVE)];
+    return [errorAt(at, `${plain} is a read-only PostgreSQL parameter`, REMOVE)];
   }
   const owned = OWNED.find((row) => covers(row.name, plain));
   if (owned === undefined) return [];
-  return [errorAt(at, `${plain} belongs to pgswarm: ${owned.reason}`, owned.instead)];
+  return [errorAt(at, `${plain} is managed by pgswarm: ${owned.reason}`, owned.instead)];
 }
 
 const covers = (row: string, name: string): boolean =>
@@ -188,27 +197,34 @@ const covers = (row: string, name: string): boolean =>
 function checkText(at: string, text: string): Finding[] {
   // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (!/[\u0000-\u001f\u007f]/.test(text)) return [];
-  const message = 'the value has a line break or another control character in it';
-  return [errorAt(at, message, 'write it on one line')];
+  const message = 'the value contains a line break or other control character';
+  return [errorAt(at, message, 'write the value on a single line')];
 }
 
 /** Checks parameters for which only some values are allowed or advisable. */
 function checkValue(at: string, name: string, text: string, servers: number): Finding[] {
   if (name === 'wal_level' && !['replica', 'logical'].includes(text.toLowerCase())) {
-    const message = `wal_level ${quoted(text)} is not enough: standbys need replica or logical`;
-    return [errorAt(at, message, 'remove it, or write logical')];
+    const message = `wal_level ${quoted(text)} is not sufficient: standbys require replica or logical`;
+    return [errorAt(at, message, 'remove this parameter, or set it to logical')];
   }
   if (name === 'password_encryption' && text.toLowerCase() !== 'scram-sha-256') {
-    const message = `password_encryption ${quoted(text)} makes passwords that can be stolen: pgswarm allows scram-sha-256 only`;
+    const message = `password_encryption ${quoted(text)} is insecure: only scram-sha-256 is allowed`;
     return [errorAt(at, message, REMOVE)];
   }
   if (name === 'default_transaction_isolation' && text.toLowerCase() === 'serializable') {
-    const message = 'standbys refuse every query of a session that does not ask for less itself';
-    return [warningAt(at, message, 'set it for roles or databases that work on the primary only')];
+    const message =
+      'standbys do not support serializable transactions, so queries on a standby fail unless the session sets a lower isolation level';
+    return [
+      warningAt(
+        at,
+        message,
+        'set this parameter only for roles or databases that are used exclusively on the primary',
+      ),
+    ];
   }
   if (name === 'transaction_timeout' && /^(0*[1-9]\d{0,2})\s*(ms)?$/.test(text)) {
-    const message = `${Number.parseInt(text, 10)} ms are over before a session has begun on a busy machine: nobody could log in`;
-    return [warningAt(at, message, 'write the unit: 30s')];
+    const message = `a timeout of ${Number.parseInt(text, 10)} ms can expire during session startup on a busy machine, which would prevent all logins`;
+    return [warningAt(at, message, 'specify a longer timeout with a unit, such as 30s')];
   }
   if (name === 'max_wal_senders') return checkCount(at, name, text, walSendersMin(servers));
   if (name === 'max_replication_slots') {
@@ -218,10 +234,16 @@ function checkValue(at: string, name: string, text: string, servers: number): Fi
 }
 
 function checkCount(at: string, name: string, text: string, least: number): Finding[] {
-  const hint = `use ${least} or more, or remove it`;
+  const hint = `use ${least} or more, or remove this parameter`;
   if (!/^\d{1,9}$/.test(text)) {
-    return [errorAt(at, `${name} ${quoted(text)} is not a number`, hint)];
+    return [
+      errorAt(
+        at,
+        `invalid value ${quoted(text)} for ${name}: expected a non-negative integer`,
+        hint,
+      ),
+    ];
   }
   if (Number(text) >= least) return [];
-  return [errorAt(at, `${name} ${text} is too small: the servers need ${least}`, hint)];
+  return [errorAt(at, `${name} ${text} is too small: this cluster needs at least ${least}`, hint)];
 }

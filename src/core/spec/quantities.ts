@@ -31,15 +31,15 @@ interface Quantity {
 }
 
 const DURATION: Quantity = {
-  noun: 'a duration',
+  noun: 'duration',
   units: DURATION_UNITS,
-  hint: 'write a number and one of ms, s, m, h, d: 500ms, 5s, 2m, 1h, 14d',
+  hint: 'use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
 };
 
 const SIZE: Quantity = {
-  noun: 'a size',
+  noun: 'size',
   units: SIZE_UNITS,
-  hint: 'write a number and one of B, kB, MB, GB, TB (units of 1024, as in PostgreSQL): 16MB, 1GB',
+  hint: 'use a number followed by B, kB, MB, GB or TB (multiples of 1024, as in PostgreSQL), such as 16MB',
 };
 
 export type Parsed =
@@ -71,23 +71,26 @@ function parse(text: string, quantity: Quantity): Parsed {
   const problem = (message: string): Parsed => ({ kind: 'problem', message, hint: quantity.hint });
   const shown = JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
   const match = FORM.exec(text);
-  if (match === null) return problem(`${shown} is not ${quantity.noun}`);
+  if (match === null) return problem(`invalid ${quantity.noun} ${shown}`);
   const [, whole = '', decimals = '', unit = ''] = match;
-  if (unit === '') return problem(`${shown} is not ${quantity.noun}: the unit is missing`);
+  if (unit === '') return problem(`invalid ${quantity.noun} ${shown}: the unit is missing`);
   const factor = quantity.units.find(([name]) => name === unit)?.[1];
   if (factor === undefined) {
-    return problem(`${shown} is not ${quantity.noun}: ${unknownUnit(unit, quantity.units)}`);
+    return problem(`invalid ${quantity.noun} ${shown}: ${unknownUnit(unit, quantity.units)}`);
   }
   const scale = 10 ** decimals.length;
   const value = Number(whole) * factor + (Number(decimals) * factor) / scale;
-  if (!Number.isInteger(value)) return problem(`${shown} is finer than ${quantity.noun} can be`);
+  if (!Number.isInteger(value))
+    return problem(
+      `invalid ${quantity.noun} ${shown}: the value must be a multiple of ${format(1, quantity.units)}`,
+    );
   if (!Number.isSafeInteger(value)) return problem(`${shown} is too large`);
   return { kind: 'value', value };
 }
 
 function unknownUnit(unit: string, units: Units): string {
   const meant = units.find(([name]) => name.toLowerCase() === unit.toLowerCase())?.[0];
-  return `there is no unit ${unit}` + (meant === undefined ? '' : `, the unit is written ${meant}`);
+  return `unknown unit ${unit}` + (meant === undefined ? '' : ` (did you mean ${meant}?)`);
 }
 
 function format(value: number, units: Units): string {

@@ -29,7 +29,7 @@ const exceeds = (value: number | undefined, limit: number | undefined): boolean 
   value !== undefined && limit !== undefined && value > limit;
 
 const moreThanLimit = (at: string): Finding =>
-  errorAt(at, 'more is kept for a server than it may take', 'raise the limit, or lower this');
+  errorAt(at, 'the reservation exceeds the limit', 'raise the limit or lower the reservation');
 
 function memoryOf(
   at: string,
@@ -39,7 +39,7 @@ function memoryOf(
   const parsed = parseSize(text);
   if (parsed.kind === 'problem') return { findings: [errorAt(at, parsed.message, parsed.hint)] };
   if (parsed.value >= MEMORY_MIN) return { bytes: parsed.value, findings: [] };
-  const message = 'PostgreSQL cannot work in so little memory';
+  const message = 'this is not enough memory to run PostgreSQL';
   return { findings: [errorAt(at, message, 'use 256MB or more')] };
 }
 
@@ -52,15 +52,16 @@ type Parameters = Readonly<Record<string, string | number | boolean | undefined>
 function checkBuffers(limit: number, parameters: Parameters): Finding[] {
   const given = parameters['shared_buffers'];
   const at = fieldPath('spec.postgres.parameters', 'shared_buffers');
-  const usual = `the usual values for this limit are \`shared_buffers: ${share(limit, 0.25)}\` and \`effective_cache_size: ${share(limit, 0.75)}\``;
+  const usual = `typical values for this limit are \`shared_buffers: ${share(limit, 0.25)}\` and \`effective_cache_size: ${share(limit, 0.75)}\``;
   if (given === undefined) {
-    const message = 'PostgreSQL uses 128MB of the memory that it may take for its buffers';
+    const message =
+      'shared_buffers is not set, so PostgreSQL uses 128MB regardless of the memory limit';
     return [warningAt(at, message, usual)];
   }
   // A value without a unit is a number of 8 kB pages.
   const parsed = parseSize(typeof given === 'number' ? `${given * 8}kB` : String(given));
   if (parsed.kind === 'problem' || parsed.value <= limit / 2) return [];
-  const message = `${String(given)} is more than half of the memory that the server may take: it is killed when its sessions want the rest`;
+  const message = `${String(given)} is more than half of the memory limit, so PostgreSQL may run out of memory and be killed`;
   return [warningAt(at, message, usual)];
 }
 

@@ -7,7 +7,7 @@ import { errorAt, warningAt, type Finding } from './findings';
 import type { OtherCluster } from './others';
 
 const AT = 'spec.sharedStorage';
-const NO_COPY = 'with `sharedStorage` only the primary runs PostgreSQL';
+const NO_COPY = 'with `sharedStorage`, only the primary runs PostgreSQL';
 
 export function checkSharedStorage(spec: SpecDraft, own: OtherCluster | undefined): Finding[] {
   const { sharedStorage } = spec;
@@ -23,9 +23,9 @@ export function checkSharedStorage(spec: SpecDraft, own: OtherCluster | undefine
 function checkMove(isShared: boolean, own: OtherCluster | undefined): Finding[] {
   if (own?.dataVersion === undefined || (own.sharedStorage !== undefined) === isShared) return [];
   const message = isShared
-    ? 'the data of this cluster is on a volume of each server, and does not move by itself'
-    : 'the data of this cluster is on shared storage, and does not move by itself';
-  const hint = `${isShared ? 'remove it' : 'write it as it was'}; or make a new cluster, restored from a backup of this one`;
+    ? 'an existing cluster cannot be moved from per-server volumes to shared storage'
+    : 'an existing cluster cannot be moved from shared storage to per-server volumes';
+  const hint = `${isShared ? 'remove `sharedStorage`' : 'restore the previous `sharedStorage` setting'}, or create a new cluster from a backup of this cluster`;
   return [errorAt(AT, message, hint)];
 }
 
@@ -35,19 +35,24 @@ function checkPlace({ path, driver, options }: NonNullable<SpecDraft['sharedStor
     return [
       errorAt(
         AT,
-        'it does not say where the storage is',
-        'write `path`, or `driver` and `options`',
+        'the storage location is not specified',
+        'specify either `path`, or `driver` and `options`',
       ),
     ];
   }
   if (path === undefined || !isMounted) return [];
-  const message =
-    'the storage is either mounted on the nodes (`path`), or by Docker (`driver`, `options`)';
-  return [errorAt(AT, message, 'remove one of them')];
+  const message = '`path` cannot be combined with `driver` or `options`';
+  return [
+    errorAt(
+      AT,
+      message,
+      'use `path` if the storage is already mounted on the nodes, or `driver` and `options` to have Docker mount it',
+    ),
+  ];
 }
 
 function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[] {
-  const remove = 'remove it';
+  const remove = 'remove this field';
   return [
     ...(servers ?? []).flatMap((server, index) =>
       (['replication', 'hotStandby', 'applyDelay', 'upstream'] as const).flatMap((field) =>
@@ -56,7 +61,7 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[]
           : [
               errorAt(
                 `spec.servers[${index}].${field}`,
-                `${NO_COPY}: no standby replays WAL`,
+                `${NO_COPY}, so no standby replays WAL`,
                 remove,
               ),
             ],
@@ -67,18 +72,24 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[]
       : [
           errorAt(
             'spec.replication.synchronous',
-            `${NO_COPY}: no commit can wait for another`,
+            `${NO_COPY}, so synchronous replication is not possible`,
             remove,
           ),
         ]),
     ...(endpoint?.readOnlyPort === undefined
       ? []
-      : [errorAt('spec.endpoint.readOnlyPort', `${NO_COPY}: no standby answers queries`, remove)]),
+      : [
+          errorAt(
+            'spec.endpoint.readOnlyPort',
+            `${NO_COPY}, so no standby can serve read-only queries`,
+            remove,
+          ),
+        ]),
   ];
 }
 
 function checkCount({ servers }: SpecDraft): Finding[] {
   if (servers?.length !== 1) return [];
-  const message = 'there is no second server that could go on with the data';
-  return [warningAt('spec.servers', message, 'add one on another node')];
+  const message = 'failover is not possible with only one server';
+  return [warningAt('spec.servers', message, 'add a server on a different node')];
 }

@@ -10,7 +10,7 @@ export type ParsedSubnet =
   | { readonly kind: 'subnet'; readonly subnet: Subnet }
   | { readonly kind: 'problem'; readonly message: string; readonly hint: string };
 
-const HINT = 'write the first address and the prefix length: 10.0.200.0/24';
+const HINT = 'use CIDR notation, such as 10.0.200.0/24';
 const FORM = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})\/(\d{1,2})$/;
 
 export function parseSubnet(text: string): ParsedSubnet {
@@ -21,19 +21,20 @@ export function parseSubnet(text: string): ParsedSubnet {
     hint,
   });
   const match = FORM.exec(text);
-  if (match === null) return problem(`${shown} is not an IPv4 subnet`);
+  if (match === null) return problem(`invalid IPv4 subnet ${shown}`);
   const octets = match.slice(1, 5);
   const prefix = Number(match[5]);
   if (octets.some((octet) => Number(octet) > 255 || String(Number(octet)) !== octet)) {
-    return problem(`${shown} is not an IPv4 subnet: each part is a number from 0 to 255`);
+    return problem(`invalid IPv4 subnet ${shown}: each octet must be a number from 0 to 255`);
   }
-  if (prefix > 32) return problem(`${shown} is not an IPv4 subnet: the prefix is at most 32`);
+  if (prefix > 32)
+    return problem(`invalid IPv4 subnet ${shown}: the prefix length must be at most 32`);
   const address = octets.reduce((sum, octet) => sum * 256 + Number(octet), 0);
   const size = 2 ** (32 - prefix);
   const first = address - (address % size);
   if (first !== address) {
     const meant = formatSubnet({ first, prefix });
-    return problem(`${shown} is an address inside a subnet, not the subnet`, `write ${meant}`);
+    return problem(`invalid IPv4 subnet ${shown}: the address has host bits set`, `use ${meant}`);
   }
   return { kind: 'subnet', subnet: { first, prefix } };
 }

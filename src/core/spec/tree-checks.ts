@@ -37,26 +37,26 @@ function checkUpstream(server: Named, servers: readonly Named[]): Finding[] {
   const { at, name, upstream, isShipped } = server;
   if (upstream === undefined) return [];
   if (isShipped) {
-    const message = `${name} is fed from the archives alone (\`replication: archive\`), and follows nobody`;
-    return [errorAt(at, message, 'remove `upstream`, or `replication: archive`')];
+    const message = `${name} cannot have an upstream, because it receives WAL only from the archives (\`replication: archive\`)`;
+    return [errorAt(at, message, 'remove either `upstream` or `replication: archive`')];
   }
   const others = servers.flatMap((other) => (other.name === name ? [] : [other.name])).sort();
   if (upstream === name) {
-    const hint = `remove it, and ${name} follows the primary; or name another server`;
-    return [errorAt(at, `${name} cannot follow itself`, hint)];
+    const hint = `specify a different server, or remove this field so that ${name} streams from the primary`;
+    return [errorAt(at, `${name} cannot be its own upstream`, hint)];
   }
   const above = servers.find((other) => other.name === upstream);
   if (above === undefined) {
     const meant = nearest(upstream, others);
     const hint =
       meant === null
-        ? `name one of the servers: ${others.join(', ')}`
+        ? `specify a declared server: ${others.join(', ')}`
         : `did you mean \`${meant}\`?`;
-    return [errorAt(at, `there is no server ${quoted(upstream)}`, hint)];
+    return [errorAt(at, `unknown server ${quoted(upstream)}`, hint)];
   }
   if (!above.isDelayed) return [];
-  const message = `${upstream} is delayed on purpose, and passes no WAL on`;
-  const hint = `name a server that streams without \`applyDelay\`, or remove it: ${name} then follows the primary`;
+  const message = `${upstream} is a delayed standby and cannot be an upstream`;
+  const hint = `specify a streaming standby without \`applyDelay\`, or remove this field so that ${name} streams from the primary`;
   return [errorAt(at, message, hint)];
 }
 
@@ -68,9 +68,13 @@ function checkLoops(servers: readonly Named[]): Finding[] {
     const last = servers.find((each) => each.name === line.at(-1));
     if (known.has(name) || line.length === 0 || last?.upstream !== name) return [];
     for (const each of [name, ...line]) known.add(each);
-    const message = `these servers follow each other in a circle: ${[name, ...line, name].join(' → ')}`;
+    const message = `the upstream settings form a cycle: ${[name, ...line, name].join(' → ')}`;
     return [
-      errorAt(at, message, 'remove `upstream` from one of them: it then follows the primary'),
+      errorAt(
+        at,
+        message,
+        'remove `upstream` from one of these servers so that it streams from the primary',
+      ),
     ];
   });
 }
@@ -86,9 +90,9 @@ function checkDirect(spec: SpecDraft, servers: readonly Named[]): Finding[] {
   const able = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
   const number = replication?.synchronous?.number ?? 1;
   if (direct.length === standbys.length || able.length >= number) return [];
-  const needed = number === 1 ? 'a standby' : `${number} standbys`;
+  const needed = number === 1 ? 'one failover candidate' : `${number} failover candidates`;
   const who = able.map(({ name }) => name).join(' and ') || 'none';
-  const message = `${needed} that can take over must follow ${primary} itself, and without \`upstream\` ${who} does: so every server follows ${primary}`;
-  const hint = `remove \`upstream\` from as many servers as are missing${number > 1 ? ', or use a smaller `replication.synchronous.number`' : ''}`;
+  const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (configured to do so: ${who})`;
+  const hint = `remove \`upstream\` from enough failover candidates${number > 1 ? ', or use a smaller `replication.synchronous.number`' : ''}`;
   return [warningAt('spec.servers', message, hint)];
 }

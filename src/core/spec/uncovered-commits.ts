@@ -14,9 +14,7 @@ const LOCAL: readonly string[] = [...OFF, 'local'];
 export function uncoveredBy(value: string): string | null {
   const word = value.trim().toLowerCase();
   if (LOCAL.includes(word)) return 'commits do not wait for standbys';
-  return word === 'remote_write'
-    ? 'commits wait until standbys have them in memory, not on disk'
-    : null;
+  return word === 'remote_write' ? 'commits do not wait for standbys to flush WAL to disk' : null;
 }
 
 /**
@@ -39,7 +37,7 @@ function sessionsWith(
       ([name, value]) => name.toLowerCase() === 'synchronous_commit' && matches(value),
     );
   return [
-    ...(isUncovered(postgres.parameters) ? ['sessions that do not set it themselves'] : []),
+    ...(isUncovered(postgres.parameters) ? ['sessions that use the cluster-wide setting'] : []),
     ...roles.filter(({ settings }) => isUncovered(settings)).map(({ name }) => `the role ${name}`),
     ...databases
       .filter(({ settings }) => isUncovered(settings))
