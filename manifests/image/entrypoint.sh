@@ -33,18 +33,18 @@ if [ "${1:-}" = instance ]; then
   # On shared storage each server has a folder of its own.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
   if [ ! -d "$data" ]; then
-    report "There is no data volume at $data: mount one there."
+    report "No data volume is mounted at $data. Mount a volume at that path."
   elif ! (: >> "$lock") 2> /dev/null; then
     owner=$(stat -c '%U (%u:%g), mode %a' "$data" 2> /dev/null || echo unknown)
-    report "$data cannot be written by user $(id -un) ($(id -u):$(id -g)): its owner is $owner. Run chown -R $(id -u):$(id -g) on the volume, or use a new volume."
+    report "$data is not writable by user $(id -un) ($(id -u):$(id -g)): its owner is $owner. Run chown -R $(id -u):$(id -g) on the volume, or use a new volume."
   else
     # A number far above the first free ones: Node marks the low descriptors that it inherits as
     # not to be inherited, and the children of the instance manager must hold the lock too.
     exec 200>> "$lock"
     if ! flock --exclusive --nonblock 200; then
-      log warn "Another container still uses the data volume; waiting until it lets go of it"
+      log warn "The data volume is locked by another container; waiting for the lock"
       flock --exclusive 200
-      log info "The other container has let go of the data volume"
+      log info "Acquired the lock on the data volume"
     fi
     PGSWARM_LOCK_FD=200
     export PGSWARM_LOCK_FD

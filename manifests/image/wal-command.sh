@@ -25,7 +25,7 @@ status=${answer%% *}
 words=${answer#"$status"}
 case $status in
   '' | *[!0-9]*)
-    words=" the instance manager does not answer at $socket ${answer:+($answer)}"
+    words=" could not get a response from the instance manager at $socket ${answer:+($answer)}"
     status=1
     [ "$verb" = recover ] && status=130
     ;;

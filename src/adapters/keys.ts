@@ -126,11 +126,11 @@ export function readRootKey(file: string = ROOT_KEY_FILE): Buffer | null {
     text = readFileSync(file, 'utf8').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    const message = `The root key in ${file} cannot be read: ${messageOf(error)}.`;
+    const message = `Could not read the root key from ${file}: ${messageOf(error)}.`;
     throw new OperatingError('fatal', 'RootKeyUnreadable', message, error);
   }
   if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, 'hex');
-  const message = `The root key in ${file} is not 64 hexadecimal digits: another secret is mounted there.`;
+  const message = `The root key in ${file} is invalid: expected 64 hexadecimal digits. Check that the correct secret is mounted.`;
   throw new OperatingError('fatal', 'RootKeyBroken', message);
 }
 

@@ -86,7 +86,7 @@ function readConfig(environment: Environment): DockerConfig {
     return JSON.parse(readFileSync(file, 'utf8')) as DockerConfig;
   } catch {
     // Omit the parser's message, which could quote a password from the file.
-    const message = `${file} cannot be read, or is not JSON: correct it.`;
+    const message = `${file} is unreadable or is not valid JSON. Check the file's permissions and syntax.`;
     throw new OperatingError('refused', 'DockerConfigBroken', message);
   }
 }
@@ -134,7 +134,7 @@ async function askHelper(
   const { status, output } = await run(program, server, environment);
   if (status !== 0) {
     if (output.includes('credentials not found')) return null;
-    throw failed(program, server, output.trim() || `it ended with ${status}`);
+    throw failed(program, server, output.trim() || `the helper failed (${status})`);
   }
   try {
     const { Username: username, Secret: secret } = JSON.parse(output) as Answer;
@@ -143,12 +143,12 @@ async function askHelper(
       : { username, password: secret, serveraddress: server };
   } catch {
     // Omit the helper's output, which could contain a password.
-    throw failed(program, server, 'its answer is not JSON');
+    throw failed(program, server, "the helper's output is not valid JSON");
   }
 }
 
 const failed = (program: string, server: string, why: string): OperatingError => {
-  const text = `${program}, which Docker's config.json names, gives no credentials for ${server}: ${why}.`;
+  const text = `Could not get credentials for ${server} from ${program}, the credential helper set in Docker's config.json: ${why}.`;
   return new OperatingError('refused', 'CredentialHelperFailed', text);
 };
 
@@ -174,7 +174,7 @@ function run(program: string, input: string, env: Environment): Promise<Ended> {
       child.stdout.destroy();
       resolve({ status, output });
     };
-    const late = `no answer within ${HELPER_TIMEOUT_MS / 1000} s`;
+    const late = `timed out after ${HELPER_TIMEOUT_MS / 1000} s`;
     child.once('error', (error) => end(messageOf(error)));
     child.once('close', (code) => end(code ?? late));
     // A background process started by the helper may keep the output pipe open.

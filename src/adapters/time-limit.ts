@@ -39,7 +39,7 @@ export function startLimit(
 ): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {
   const limit = new AbortController();
   const late = (): void =>
-    limit.abort(new DOMException(`no answer within ${milliseconds} ms`, 'TimeoutError'));
+    limit.abort(new DOMException(`timed out after ${milliseconds} ms`, 'TimeoutError'));
   const timer = setTimeout(() => afterReading(late), milliseconds).unref();
   limit.signal.addEventListener('abort', () => undefined);
   return { signal: AbortSignal.any([...signals, limit.signal]), timer };

@@ -47,5 +47,5 @@ export async function readKey({ secretsDirectory }: EndpointEnvironment): Promis
     'hex',
   );
   if (key.length > 0) return key;
-  throw new OperatingError('fatal', 'SecretMissing', 'the secret endpoint is empty');
+  throw new OperatingError('fatal', 'SecretMissing', 'the secret file "endpoint" is empty');
 }

@@ -95,7 +95,11 @@ export class Follower {
     const { signal } = this.#question;
     this.#address ??= (await askNameServer(server, NAME_MAX_MS))[0] ?? null;
     if (this.#address === null) {
-      throw new OperatingError('transient', 'ServerUnknown', `the name ${server} has no address`);
+      throw new OperatingError(
+        'transient',
+        'ServerUnknown',
+        `could not resolve host name ${server}: DNS returned no addresses`,
+      );
     }
     this.#toldToHaveLeft = hasLeft();
     const question = {
@@ -107,7 +111,11 @@ export class Follower {
       { path: ROUTE_PATH, body: JSON.stringify(question), timeoutMs: ANSWER_MAX_MS, signal },
     );
     if (answer.status === 200) return JSON.parse(answer.body) as EndpointAnswer;
-    throw new OperatingError('transient', 'NotAnswered', `${server} answered: ${answer.body}`);
+    throw new OperatingError(
+      'transient',
+      'NotAnswered',
+      `${server} returned an error: ${answer.body}`,
+    );
   }
 
   /**

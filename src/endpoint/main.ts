@@ -40,7 +40,7 @@ export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number>
   const renewing = setInterval(() => void renew(), RENEW_EVERY_MS);
   const told = new AbortController();
   const end = (signal: NodeJS.Signals): void => {
-    log.info('Told to end', { signal });
+    log.info('Received a shutdown signal', { signal });
     told.abort();
     void pooler.end();
   };
@@ -48,7 +48,7 @@ export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number>
   await pooler.exited;
   clearInterval(renewing);
   guide.close();
-  log.info('PgBouncer has ended');
+  log.info('PgBouncer exited');
   return told.signal.aborted ? 0 : 1;
 }
 
@@ -62,12 +62,12 @@ async function certificateOf(
     const own = await ownCertificate(join(secretsDirectory, CERTIFICATE_FILE), folder);
     if (own !== null) return own;
   } catch (error) {
-    log.error('The certificate of the spec cannot be used', { error: messageOf(error) });
+    log.error('Could not use the certificate in tls.secret', { error: messageOf(error) });
   }
   try {
     return await writeCertificate({ cluster, secret, names, directory: folder });
   } catch (error) {
-    log.warn('No certificate can be made: connections are not encrypted', {
+    log.warn('Could not generate a TLS certificate; connections will not be encrypted', {
       error: messageOf(error),
     });
     return null;
@@ -132,7 +132,7 @@ class Guide {
   #heard(server: string, report: RouteReport | null, because: string): void {
     if (report === null) {
       const { log } = this.#parts;
-      if (this.#reports.delete(server)) log.warn('A server is silent', { server, because });
+      if (this.#reports.delete(server)) log.warn('Lost contact with a server', { server, because });
     } else this.#reports.set(server, report);
     const reports = [...this.#reports.values()];
     this.#send(routeFor(this.#environment.kind, reports));
@@ -146,7 +146,7 @@ class Guide {
     this.#route = text;
     this.#parts.pooler.send(route);
     const { log } = this.#parts;
-    if (route.kind === 'held') log.info('Clients wait', { because: route.because });
-    else log.info('Clients go to', { servers: route.to.map(({ server }) => server) });
+    if (route.kind === 'held') log.info('Pausing client connections', { because: route.because });
+    else log.info('Routing client connections', { servers: route.to.map(({ server }) => server) });
   }
 }

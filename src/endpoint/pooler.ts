@@ -45,7 +45,7 @@ export class Pooler {
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
   #pausing: Client;
-  #wanted: Route = { kind: 'held', because: 'nothing is known of the servers yet' };
+  #wanted: Route = { kind: 'held', because: 'no server has reported its status yet' };
   #applied: Route | null = null;
   #isApplying = false;
   #isPaused = false;
@@ -144,7 +144,7 @@ export class Pooler {
         this.#applied = route;
         if (route.kind === 'open') this.#options.onLeft();
       } catch (error) {
-        this.#options.log.error('PgBouncer does not do what it is told', {
+        this.#options.log.error('Could not update the routing in PgBouncer; retrying', {
           route: route.kind,
           error: messageOf(error),
         });
@@ -230,7 +230,9 @@ export class Pooler {
         this.#options.log.warn('Could not close a client connection', { error: messageOf(error) });
       });
     }
-    this.#options.log.info('Sessions on a server that is gone have ended', { count: left.length });
+    this.#options.log.info('Closed client sessions on a server that is no longer in use', {
+      count: left.length,
+    });
   }
 }
 

@@ -64,7 +64,7 @@ async function offerOnce(store: Store, offer: SpecOffer): Promise<Acceptance> {
   }
   const { generation, deletion } = present.value;
   if (deletion !== null) {
-    const message = `the cluster ${cluster} is being deleted; apply it again when it is gone`;
+    const message = `the cluster ${cluster} is being deleted; apply the file again after the deletion has finished`;
     throw new OperatingError('refused', 'BeingDeleted', message);
   }
   if (isSameSpec(present.value.spec, offer.spec)) {
@@ -78,7 +78,7 @@ async function offerOnce(store: Store, offer: SpecOffer): Promise<Acceptance> {
 /** Detects that another leading operator has applied a commit since the offer was prepared. */
 function requireOrder({ commit }: SpecOffer, present: SpecRecord | null): void {
   if (commit === undefined || isDeepStrictEqual(commit.after, present?.followed ?? null)) return;
-  const message = 'another commit was taken meanwhile; it is looked at again';
+  const message = 'another commit was applied concurrently; retrying';
   throw new OperatingError('stale', 'CommitOutrun', message);
 }
 
@@ -88,8 +88,9 @@ export function requireGeneration(
   present: number,
 ): void {
   if (replaces === undefined || replaces === present) return;
-  const found = present === 0 ? 'there is no such cluster' : `generation ${present} is in force`;
-  const message = `${cluster} is not at generation ${replaces}: ${found}. See what the file would change: pgswarm plan`;
+  const found =
+    present === 0 ? 'the cluster does not exist' : `the current generation is ${present}`;
+  const message = `${cluster} is not at generation ${replaces}: ${found}. To see what the file would change, run: pgswarm plan`;
   throw new OperatingError('refused', 'GenerationChanged', message);
 }
 

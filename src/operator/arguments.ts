@@ -4,8 +4,8 @@ import { messageOf, OperatingError } from '../core/errors';
 
 export const OPERATOR_USAGE =
   'Usage: pgswarm operator [--watch DIR]\n\n' +
-  'Runs the operator in the foreground, on a manager of the Swarm, until SIGTERM.\n\n' +
-  '  --watch DIR   apply each *.yaml in DIR when it changes (PGSWARM_WATCH)\n';
+  'Runs the operator in the foreground on a Swarm manager until it receives SIGTERM.\n\n' +
+  '  --watch DIR   apply each *.yaml file in DIR when it changes (PGSWARM_WATCH)\n';
 
 export type OperatorCall =
   { readonly kind: 'run'; readonly environment: NodeJS.ProcessEnv } | { readonly kind: 'usage' };

@@ -78,7 +78,7 @@ export const cliRoutes = (
 ];
 
 function refusePage(): never {
-  const message = 'the web page is not served; turn it on: pgswarm install --page';
+  const message = 'the web page is disabled; to enable it, run: pgswarm install --page';
   throw new OperatingError('refused', 'PageOff', message);
 }
 
@@ -115,7 +115,7 @@ function credentialsOfRole(
   const declared = roles.find(({ name }) => name === role);
   if (declared === undefined) {
     const names = [postgres.owner, ...roles.map(({ name }) => name)].join(', ');
-    const message = `the file of ${cluster} declares no role ${role}; it has ${names}`;
+    const message = `the role ${role} is not declared in the cluster file of ${cluster}; declared roles: ${names}`;
     throw new OperatingError('refused', 'UnknownRole', message);
   }
   const login = operator.controller(cluster).login(role);
@@ -154,7 +154,7 @@ async function authority(
   const { uid, spec } = operator.controller(cluster);
   const own = spec?.value.spec.tls?.secret;
   if (own !== undefined) {
-    const message = `${cluster} has the certificate of the Docker secret ${own}: clients verify it with the authority that has signed that one`;
+    const message = `${cluster} uses the certificate in the Docker secret ${own}; configure clients to trust the CA that issued that certificate`;
     throw new OperatingError('refused', 'OwnCertificate', message);
   }
   const secrets = uid === null ? [] : keyring.authorities(cluster, uid);

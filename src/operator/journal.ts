@@ -67,14 +67,15 @@ export class FileJournal implements Journal {
 
   async read(cluster: string, since: string): Promise<readonly HistoryEntry[]> {
     let isAwaited = true;
-    const late = (): Error => new Error(`nothing came from its disk within ${READ_MS / 1000} s`);
+    const late = (): Error =>
+      new Error(`reading from the disk timed out after ${READ_MS / 1000} s`);
     try {
       const read = this.#inTurn(() => (isAwaited ? this.#entries(cluster) : NOTHING));
       const entries = await answerWithin(READ_MS, read, late);
       return entries.filter(({ at }) => at >= since).slice(-ENTRIES_READ_MAX);
     } catch (error) {
       this.#complain(messageOf(error));
-      const text = `the history on the leading operator's volume cannot be read: ${messageOf(error)}`;
+      const text = `could not read the event history from the leading operator's volume: ${messageOf(error)}`;
       throw new OperatingError('transient', 'HistoryUnreadable', text, error);
     } finally {
       isAwaited = false;
@@ -95,7 +96,7 @@ export class FileJournal implements Journal {
    * thread pool that Node.js uses for both file access and DNS lookups.
    */
   async #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#waiting >= WAITING_MAX) throw new Error('its disk does not answer');
+    if (this.#waiting >= WAITING_MAX) throw new Error('the disk is not responding');
     this.#waiting += 1;
     const done = this.#last.then(work).finally(() => (this.#waiting -= 1));
     // The caller receives the error through `done`; the queue continues.
@@ -148,7 +149,7 @@ export class FileJournal implements Journal {
     if (message !== this.#trouble) {
       const fields = { folder: this.#folder, message };
       this.#log.warn(
-        'the history cannot be kept on this volume; the store keeps the newest',
+        'Could not access the event history volume; recent events are still kept in the state record',
         fields,
       );
     }

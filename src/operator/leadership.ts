@@ -95,7 +95,7 @@ export class Leadership {
   async release(): Promise<void> {
     this.#stop.abort();
     const reign = this.#reign;
-    this.#lose('This operator is being stopped.');
+    this.#lose('This operator is shutting down.');
     await this.#loop;
     await this.#releaseRecord(reign, null);
   }
@@ -116,7 +116,7 @@ export class Leadership {
       await this.#bounded(store.update(record, released(record.value, handedTo)));
     } catch (error) {
       // A follower will take over when the leadership expires.
-      log.info('the leadership could not be released', { message: messageOf(error) });
+      log.info('Could not release the leadership', { message: messageOf(error) });
     }
   }
 
@@ -178,7 +178,7 @@ export class Leadership {
         if (record !== null) await this.#renew(record);
         return;
       case 'takeOver':
-        log.info('taking over the leadership', { because: move.because });
+        log.info('Taking over as the leading operator', { because: move.because });
         await this.#takeOver(record, move.areLeasesOver);
         return;
     }
@@ -197,7 +197,9 @@ export class Leadership {
 
   async #leaveTo(node: string): Promise<void> {
     const reign = this.#reign;
-    this.#lose(`The operator on ${node} is better placed.`);
+    this.#lose(
+      `Handing over leadership to the operator on ${node}, which is a more suitable node.`,
+    );
     await this.#releaseRecord(reign, node);
   }
 
@@ -239,7 +241,7 @@ export class Leadership {
     if (this.#stop.signal.aborted) return;
     this.#lastEpoch = next.epoch;
     this.#reignFrom({ epoch: next.epoch, renewedAtMs: startedMs });
-    log.info('leading', { leaderEpoch: next.epoch });
+    log.info('This operator is now the leader', { leaderEpoch: next.epoch });
     onLead(next.epoch, areLeasesOver);
   }
 
@@ -250,7 +252,7 @@ export class Leadership {
       () => {
         // Timers can fire slightly early, so check the clock.
         if (this.isLeading()) this.#reignFrom(reign);
-        else this.#lose('No renewal has worked in time.');
+        else this.#lose('The leadership expired before it could be renewed.');
       },
       leadershipLeftMs(reign, this.#nowMs(), this.#timing),
     );
@@ -263,7 +265,7 @@ export class Leadership {
     this.#leasesEndMs = this.#reign.renewedAtMs + this.#timing.leaseMs;
     this.#reign = null;
     this.#handTo = null;
-    this.#ports.log.info('not leading any more', { because });
+    this.#ports.log.info('This operator is no longer the leader', { because });
     this.#ports.onLose(because);
   }
 
@@ -271,7 +273,7 @@ export class Leadership {
   #report(error: unknown): void {
     const message = messageOf(error);
     if (message !== this.#trouble) {
-      this.#ports.log.warn('the leader record cannot be reached; it is tried again', { message });
+      this.#ports.log.warn('Could not access the leader record; retrying', { message });
     }
     this.#trouble = message;
   }
@@ -279,7 +281,7 @@ export class Leadership {
   async #bounded<T>(answer: Promise<T>): Promise<T> {
     const { callTimeoutMs } = this.#timing;
     return await answerWithin(callTimeoutMs, answer, () => {
-      const text = `Swarm's store has not answered for ${callTimeoutMs} ms.`;
+      const text = `The request to the Swarm store timed out after ${callTimeoutMs} ms.`;
       return new OperatingError('transient', 'StoreTimeout', text);
     });
   }

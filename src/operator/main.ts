@@ -66,10 +66,10 @@ export async function runOperator(
   const parts = assemble(docker, log, { address, image, environment });
   const close = await serve(parts, { address, metricsAt: environment.metricsPort });
   parts.leadership.start();
-  log.info('operator started', { address, image });
+  log.info('Operator started', { address, image });
 
   await terminated();
-  log.info('stopping; another operator takes over');
+  log.info('Shutting down; another operator will take over');
   for (const source of parts.sources) source.stop();
   parts.operator.lose();
   await parts.leadership.release();
@@ -167,7 +167,9 @@ function assemble(docker: Docker, log: Log, settings: Settings): Parts {
   const settleKeys = async (rootKey: Buffer): Promise<void> => {
     while (leadership.isLeading()) {
       const isDone = await settleRootKey(docker, rootKey).catch((error: unknown) => {
-        log.warn('the secrets of the root key cannot be looked at', { error: messageOf(error) });
+        log.warn('Could not check or clean up the root key secrets; retrying', {
+          error: messageOf(error),
+        });
         return false;
       });
       if (isDone) return;
@@ -193,7 +195,9 @@ const swarmLeadOf = (docker: Docker, log: Log, isWanted: boolean): SwarmLead =>
 /** Loads registry credentials for cluster services. An invalid secret only causes a warning. */
 const registryLogins = (log: Log): RegistryAuth =>
   mountedLogins((file) =>
-    log.warn('this secret is no config.json of Docker with a login in it', { file }),
+    log.warn('Ignoring a registry secret that is not a Docker config.json file with credentials', {
+      file,
+    }),
   );
 
 interface Listening {
@@ -252,7 +256,7 @@ async function expose(
   try {
     return await serveMetrics({ port, host }, exposition, log);
   } catch (error) {
-    log.error('the metrics cannot be asked for', { host, port, message: messageOf(error) });
+    log.error('Could not start the metrics server', { host, port, message: messageOf(error) });
     return null;
   }
 }

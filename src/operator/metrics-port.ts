@@ -7,6 +7,6 @@ export function metricsPort(given: string | undefined): number | null {
   if (given === 'off') return null;
   const port = Number(given);
   if (Number.isInteger(port) && port > 0 && port < 65_536) return port;
-  const message = `PGSWARM_METRICS_PORT is ${given}; write a port, or off`;
+  const message = `invalid value "${given}" for PGSWARM_METRICS_PORT; specify a port number or "off"`;
   throw new OperatingError('refused', 'MetricsPort', message);
 }

@@ -141,14 +141,14 @@ export class Operator {
     const controller = this.#controllers.get(cluster);
     if (controller !== undefined) return controller;
     if (this.#listed?.has(cluster) !== false) {
-      const message = `the operator that leads has not taken the cluster ${cluster} over yet`;
+      const message = `the leading operator has not taken over the cluster ${cluster} yet`;
       throw new OperatingError('transient', 'TakingOver', message);
     }
     const known = this.clusters().join(', ') || 'none';
     throw new OperatingError(
       'refused',
       'UnknownCluster',
-      `there is no cluster ${cluster}; known are: ${known}`,
+      `the cluster ${cluster} does not exist; existing clusters: ${known}`,
     );
   }
 
@@ -215,7 +215,7 @@ export class Operator {
       this.#listed = new Set(clusters);
       await this.#takeAll(clusters);
     } catch (error) {
-      this.#ports.log.warn('the store could not be listed; it is tried again', {
+      this.#ports.log.warn('Could not list the records in the Swarm store; retrying', {
         message: messageOf(error),
       });
     }
@@ -281,17 +281,17 @@ export class Operator {
         this.#controllers.get(name)?.stop();
         this.#controllers.delete(name);
         this.#listed?.delete(name);
-        this.#ports.log.info('cluster forgotten', { cluster: name });
+        this.#ports.log.info('Stopped managing a deleted cluster', { cluster: name });
       },
     });
     this.#controllers.set(cluster, controller);
     try {
       await controller.start();
-      this.#ports.log.info('cluster taken', { cluster, leaderEpoch: epoch });
+      this.#ports.log.info('Started managing a cluster', { cluster, leaderEpoch: epoch });
     } catch (error) {
       // Leadership may have been lost and regained meanwhile, with a new controller.
       if (this.#controllers.get(cluster) === controller) this.#controllers.delete(cluster);
-      this.#ports.log.warn('a cluster could not be taken over; it is tried again', {
+      this.#ports.log.warn('Could not take over a cluster; retrying', {
         cluster,
         message: messageOf(error),
       });

@@ -21,7 +21,7 @@ export function parsePageSettings(variables: NodeJS.ProcessEnv): PageSettings | 
   const salt = variables['PGSWARM_PAGE_SALT'] ?? '';
   if (port === '') return null;
   if (/^\d{1,5}$/.test(port) && Number(port) > 0) return { port: Number(port), salt };
-  const message = `PGSWARM_PAGE_PORT is ${port}, which is not a port; the web page has 7780 unless you choose another one`;
+  const message = `invalid value "${port}" for PGSWARM_PAGE_PORT; specify a port number, such as 7780`;
   throw new OperatingError('refused', 'PagePort', message);
 }
 
@@ -41,9 +41,9 @@ export function servePage(access: PageAccess | null, ports: LocalPorts): () => v
   const { port, token } = access;
   const server = createPageServer({ token, ask: askLeader(ports), log });
   server.on('error', (error) => {
-    log.error('the web page cannot be served', { port, message: error.message });
+    log.error('Could not serve the web page', { port, message: error.message });
   });
-  server.listen(port, () => log.info('the web page is served', { port }));
+  server.listen(port, () => log.info('Serving the web page', { port }));
   return () => {
     server.close();
     server.closeAllConnections();

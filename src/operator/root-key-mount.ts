@@ -21,9 +21,9 @@ export async function keepMounted(ports: RootKeyMountPorts): Promise<void> {
   while (isLeading()) {
     try {
       const isNew = (await mount()) === 'mounted';
-      if (isNew) log.info('the root key has been mounted; Swarm restarts the operators once');
+      if (isNew) log.info('Mounted the root key; Swarm will restart the operators once');
     } catch (error) {
-      log.warn('the root key cannot be mounted yet', { error: messageOf(error) });
+      log.warn('Could not mount the root key; retrying', { error: messageOf(error) });
     }
     await sleep(everyMs);
   }

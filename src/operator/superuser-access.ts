@@ -27,7 +27,7 @@ export async function openSuperuserLogin({
   const key = controlKey({ control });
   const exchange = new SignedExchange(cluster, key);
   const id = randomUUID();
-  const attempted = `${primary} cannot be asked for a superuser’s login`;
+  const attempted = `could not request a superuser login from ${primary}`;
   try {
     const at = { host: serviceName(cluster, primary), port: PEER_PORT };
     const body = JSON.stringify({ to: primary, id, by });

@@ -19,7 +19,8 @@ export async function untilItWorks<T>(log: Log, attempt: () => Promise<T>): Prom
       return await attempt();
     } catch (error) {
       const message = messageOf(error);
-      if (message !== trouble) log.warn('not possible yet; it is tried again', { message });
+      if (message !== trouble)
+        log.warn('Could not complete operator startup; retrying', { message });
       trouble = message;
       await pause(RETRY_MS);
     }
@@ -32,7 +33,7 @@ export async function ownAddress(): Promise<string> {
   const operators = await lookup(`tasks.${OPERATOR_SERVICE}`, { all: true, family: 4 });
   const mine = operators.find(({ address }) => own.some((each) => each.address === address));
   if (mine !== undefined) return `${mine.address}:${String(OPERATOR_PORT)}`;
-  const message = `none of this container's addresses is one of tasks.${OPERATOR_SERVICE}; deploy the stack under the name pgswarm`;
+  const message = `tasks.${OPERATOR_SERVICE} does not resolve to any address of this container; deploy the stack under the name pgswarm`;
   throw new OperatingError('transient', 'NoControlAddress', message);
 }
 
@@ -41,6 +42,6 @@ export async function instanceImage(docker: Docker, given: string | null): Promi
   const image = given ?? (await ownImage(docker));
   if (image !== null) return image;
   const message =
-    'the operator does not run as a Swarm service, so PGSWARM_IMAGE must name the image';
+    'PGSWARM_IMAGE must be set because the operator is not running as a Swarm service';
   throw new OperatingError('refused', 'ImageUnknown', message);
 }

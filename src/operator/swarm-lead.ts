@@ -42,12 +42,14 @@ export class SwarmLead {
     try {
       if (move.kind === 'finish') await this.#ports.finish(id);
       else {
-        log.info('the lead of the Swarm moves away from the node of a primary', { node });
+        log.info('Transferring the Swarm leadership away from a node that runs a primary', {
+          node,
+        });
         await this.#ports.move(id);
       }
-      log.info('the node is a manager again', { node });
+      log.info('Promoted the node back to Swarm manager', { node });
     } catch (error) {
-      log.warn('the lead of the Swarm could not be moved', { node, message: messageOf(error) });
+      log.warn('Could not transfer the Swarm leadership', { node, message: messageOf(error) });
     } finally {
       this.#isMoving = false;
     }

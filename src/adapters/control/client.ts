@@ -97,7 +97,12 @@ export class ControlClient implements ControlPort {
 
   async watch(question: WatchQuestion, signal: AbortSignal): Promise<ControlAnswer | null> {
     const leader = this.#leader;
-    if (leader === null) throw new OperatingError('transient', 'NoLeader', 'no leader is known');
+    if (leader === null)
+      throw new OperatingError(
+        'transient',
+        'NoLeader',
+        'the address of the leading operator is not known',
+      );
     const answer = await this.#exchange.ask(leader, {
       path: WATCH_PATH,
       body: JSON.stringify(question),
@@ -164,7 +169,7 @@ export class ControlClient implements ControlPort {
     // If every operator has already failed, retry them: the cause may be a stale connection.
     const asked = others.length === 0 ? all : others;
     if (asked.length === 0) {
-      const message = `no operator is known under ${this.#options.operators}`;
+      const message = `could not find any operator at ${this.#options.operators}`;
       throw new OperatingError('transient', 'OperatorsUnknown', message);
     }
     return await firstOf(asked.map((endpoint) => this.#askOne(endpoint, question)));
@@ -227,7 +232,10 @@ function namedLeader({ status, body }: SignedAnswer): Endpoint | null {
 }
 
 function refusal({ host, port }: Endpoint, { status, body }: SignedAnswer): OperatingError {
-  const why = status === NOT_LEADER ? 'does not lead' : `answered ${status}: ${body.slice(0, 200)}`;
+  const why =
+    status === NOT_LEADER
+      ? 'is not the leading operator'
+      : `returned HTTP ${status}: ${body.slice(0, 200)}`;
   return new OperatingError('transient', 'NotLeading', `${host}:${port} ${why}`);
 }
 

@@ -44,7 +44,8 @@ export function alsoEncrypted(server: Server, keysOf: (name: string) => Keys | n
     return key === null ? null : sessionKey(key);
   };
   const [serve] = server.listeners('connection') as ((socket: Socket) => void)[];
-  if (serve === undefined) throw new Error('this server takes no connections');
+  if (serve === undefined)
+    throw new Error('could not enable TLS: the server has no connection listener');
   server.removeListener('connection', serve);
   server.on('connection', (socket) => {
     const end = (): void => void socket.destroy();

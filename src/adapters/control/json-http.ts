@@ -38,7 +38,11 @@ export function answerOfError(error: unknown, who = 'operator'): Answer {
   if (error instanceof OperatingError) {
     return refusalOf(STATUS_OF[error.kind], error.code, error.message);
   }
-  return refusalOf(500, 'InternalError', `The ${who} has made a mistake; its log says more.`);
+  return refusalOf(
+    500,
+    'InternalError',
+    `An internal error occurred in the ${who}. See its log for details.`,
+  );
 }
 
 /**
@@ -57,7 +61,11 @@ export function answering(
     } catch (error) {
       const path = request.url ?? '';
       if (!response.destroyed) noteFailure(log, path, error);
-      else log.debug('a request was given up', { path, message: messageOf(error) });
+      else
+        log.debug('The client disconnected before its request was completed', {
+          path,
+          message: messageOf(error),
+        });
       // If the response has started, drop the connection so that the client sees it is truncated.
       if (response.headersSent) response.destroy();
       // Close the connection rather than wait for the rest of the request body.
@@ -72,15 +80,15 @@ export function answering(
  */
 export function noteFailure(log: Log, path: string, error: unknown): void {
   if (error instanceof OperatingError && error.kind !== 'fatal') {
-    log.debug('a request was refused', { path, message: error.message });
+    log.debug('Rejected an HTTP request', { path, message: error.message });
   } else {
-    log.error('a request could not be answered', { path, error });
+    log.error('Could not handle an HTTP request', { path, error });
   }
 }
 
 /** Parses the request URL. Clients can send invalid paths such as `//`, which are refused. */
 export function urlOf({ url = '/' }: IncomingMessage): URL {
-  const [base, text] = ['http://localhost', 'The path of the request cannot be read.'];
+  const [base, text] = ['http://localhost', 'The request path is invalid.'];
   if (URL.canParse(url, base)) return new URL(url, base);
   throw new OperatingError('refused', 'PathUnreadable', text);
 }
@@ -94,7 +102,7 @@ export async function readBody(
   for await (const part of request as AsyncIterable<Buffer>) {
     bytes += part.length;
     if (bytes > bytesMax) {
-      const text = `A request may have ${bytesMax} bytes at most.`;
+      const text = `The request body exceeds the limit of ${bytesMax} bytes.`;
       throw new OperatingError('refused', 'BodyTooLarge', text);
     }
     parts.push(part);
@@ -106,7 +114,7 @@ export function parseBody(text: string): unknown {
   try {
     return text === '' ? null : JSON.parse(text);
   } catch (error) {
-    const message = `The body of the request is not JSON: ${messageOf(error)}.`;
+    const message = `The request body is not valid JSON: ${messageOf(error)}.`;
     throw new OperatingError('refused', 'BodyNotJson', message, error);
   }
 }

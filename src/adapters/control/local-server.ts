@@ -93,7 +93,7 @@ async function passOn(
     });
     return answer.status === NOT_LEADER ? NOBODY_LEADS : answer;
   } catch (error) {
-    const text = `The leading operator at ${leader} does not answer: ${messageOf(error)}. Another one takes over within 10 s.`;
+    const text = `Could not reach the leading operator at ${leader}: ${messageOf(error)}. If it has failed, another operator will take over within 10 s.`;
     return refusalOf(503, 'LeaderSilent', text);
   } finally {
     exchange.close();
@@ -103,5 +103,5 @@ async function passOn(
 const NOBODY_LEADS = refusalOf(
   503,
   'NoLeader',
-  'No operator leads at the moment. It takes up to 20 s after a manager was lost; then see: docker service ps pgswarm_operator',
+  'There is currently no leading operator. Electing a new leader can take up to 20 s after a manager fails. If the problem persists, run: docker service ps pgswarm_operator',
 );

@@ -139,7 +139,7 @@ export class PeerClient {
       try {
         const answer = await this.#exchange.ask({ host, port: this.#port }, question);
         if (answer.status === OK) return JSON.parse(answer.body) as ArchiveHoldings | null;
-        causes.push(`${host} answered with status ${answer.status}`);
+        causes.push(`${host} returned HTTP ${answer.status}`);
       } catch (error) {
         causes.push(messageOf(error));
       }
@@ -179,14 +179,22 @@ export class PeerClient {
   ): Promise<readonly string[]> {
     const answer = await this.#askOne(peer, BACKUPS_PATH, { systemIdentifier }, signal);
     if (answer.status === OK) return JSON.parse(answer.body) as readonly string[];
-    throw new OperatingError('transient', 'NotAnswered', `${peer} answered: ${answer.body}`);
+    throw new OperatingError(
+      'transient',
+      'NotAnswered',
+      `${peer} returned an error: ${answer.body}`,
+    );
   }
 
   /** An unvalidated list that includes the metadata files of a peer's backup. */
   async filesOfBackup(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
     const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id, scope: 'metadata' }, signal);
     if (answer.status === OK) return JSON.parse(answer.body);
-    throw new OperatingError('transient', 'NotAnswered', `${peer} answered: ${answer.body}`);
+    throw new OperatingError(
+      'transient',
+      'NotAnswered',
+      `${peer} returned an error: ${answer.body}`,
+    );
   }
 
   /** Opens a file of a peer's backup. The content is not verified. */
@@ -201,7 +209,11 @@ export class PeerClient {
     if (host === undefined) throw unknownPeer(peer);
     const answer = await this.#exchange.askForFile({ host, port: this.#port }, question);
     if (answer.content !== null) return answer.content;
-    throw new OperatingError('transient', 'NotAnswered', `${peer} answered: ${answer.body}`);
+    throw new OperatingError(
+      'transient',
+      'NotAnswered',
+      `${peer} returned an error: ${answer.body}`,
+    );
   }
 
   async #askOne(
@@ -243,7 +255,7 @@ export class PeerClient {
 
   async #ask(request: PromiseRequest): Promise<PromiseAnswer> {
     const ended = new AbortController();
-    const silence = new Error(`no answer within ${PEER_TIMEOUT_MS} ms`);
+    const silence = new Error(`the request timed out after ${PEER_TIMEOUT_MS} ms`);
     const timer = setTimeout(() => ended.abort(silence), PEER_TIMEOUT_MS);
     try {
       const { address, answer } = await Promise.any(this.#attempts(request, ended.signal));
@@ -281,23 +293,27 @@ export class PeerClient {
     if (answer.status === OK) return { address, answer: JSON.parse(answer.body) as PromiseAnswer };
     const text =
       answer.status === MISDIRECTED
-        ? `another server has the address ${address} now`
-        : `${address} answered ${answer.status}: ${answer.body.slice(0, 200)}`;
+        ? `the address ${address} now belongs to a different server`
+        : `${address} returned HTTP ${answer.status}: ${answer.body.slice(0, 200)}`;
     throw new OperatingError('transient', 'NotAnswered', text);
   }
 
   async #lookUp(peer: string): Promise<readonly string[]> {
     const addresses = await this.#resolve(peer).catch((error: unknown) => {
-      const text = `the name ${peer} is not found: ${messageOf(error)}`;
+      const text = `could not resolve host name ${peer}: ${messageOf(error)}`;
       throw new OperatingError('transient', 'PeerUnknown', text, error);
     });
     if (addresses.length > 0) return addresses;
-    throw new OperatingError('transient', 'PeerUnknown', `the name ${peer} has no address`);
+    throw new OperatingError(
+      'transient',
+      'PeerUnknown',
+      `could not resolve host name ${peer}: DNS returned no addresses`,
+    );
   }
 }
 
 const unknownPeer = (peer: string): OperatingError =>
-  new OperatingError('transient', 'PeerUnknown', `the name ${peer} is not found`);
+  new OperatingError('transient', 'PeerUnknown', `could not resolve host name ${peer}`);
 
 const storedName = (body: string): string =>
   (JSON.parse(body) as { readonly stored: string }).stored;

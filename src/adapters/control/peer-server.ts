@@ -125,14 +125,19 @@ async function answerEndpoint(
   { server, endpoints }: PeerPorts,
   { path, body, signal }: GenuineRequest,
 ): Promise<Answer> {
-  if (endpoints === undefined) throw incomplete('This server answers no endpoint.');
+  if (endpoints === undefined)
+    throw incomplete('This server does not accept requests from endpoints.');
   const question = (parseBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { known = null, isHeld } = question;
   if (textOf(question, 'to') !== server) {
-    return refusalOf(MISDIRECTED, 'OtherServer', `This is ${server}.`);
+    return refusalOf(
+      MISDIRECTED,
+      'OtherServer',
+      `The request reached ${server}, but is addressed to a different server.`,
+    );
   }
   if (path !== ROUTE_PATH) {
-    return refusalOf(404, 'UnknownQuestion', `An endpoint may ask for ${ROUTE_PATH} only.`);
+    return refusalOf(404, 'UnknownQuestion', `Endpoints can only access ${ROUTE_PATH}.`);
   }
   const endpoint = textOf(question, 'endpoint');
   const asked = { endpoint, known: isText(known) ? known : null, isHeld: isHeld === true };
@@ -145,9 +150,13 @@ async function answerPeer(
 ): Promise<Answer | FileAnswer> {
   const question = (parseBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { to } = question;
-  if (!isText(to)) throw incomplete('A question to a peer says whom it is for, in `to`.');
+  if (!isText(to)) throw incomplete('The request must name the target server in the `to` field.');
   if (to !== server) {
-    return refusalOf(MISDIRECTED, 'OtherServer', `This is ${server}, not ${to}.`);
+    return refusalOf(
+      MISDIRECTED,
+      'OtherServer',
+      `The request reached ${server}, but is addressed to ${to}.`,
+    );
   }
   switch (path) {
     case PROMISE_PATH:
@@ -166,7 +175,11 @@ async function answerPeer(
       await onSuperuser?.({ id: textOf(question, 'id'), by: textOf(question, 'by') });
       return answerOf({});
     default:
-      return refusalOf(404, 'UnknownQuestion', `The instance manager knows no ${path}.`);
+      return refusalOf(
+        404,
+        'UnknownQuestion',
+        `The instance manager does not support the path ${path}.`,
+      );
   }
 }
 
@@ -176,7 +189,8 @@ async function answerWithFile(
 ): Promise<Answer | FileAnswer> {
   const file = textOf(question, 'file');
   const found = await archive.open(file, textOf(question, 'systemIdentifier'));
-  if (found === null) return refusalOf(404, 'NotArchived', `${file} is not in this archive.`);
+  if (found === null)
+    return refusalOf(404, 'NotArchived', `The file ${file} is not in this server's archive.`);
   const { stored, bytes, stream } = found;
   return { ...answerOf({ stored }), content: { bytes, stream } };
 }
@@ -187,7 +201,8 @@ async function answerWithBackupFile(
   path: string,
 ): Promise<Answer | FileAnswer> {
   const content = await backups.openFile(id, path);
-  if (content === null) return refusalOf(404, 'FileUnknown', `${path} is no file of backup ${id}.`);
+  if (content === null)
+    return refusalOf(404, 'FileUnknown', `Backup ${id} does not contain the file ${path}.`);
   return { ...answerOf({ path }), content };
 }
 
@@ -198,7 +213,7 @@ const scopeOf = ({ scope }: Readonly<Record<string, unknown>>): ListScope =>
 function textOf(question: Readonly<Record<string, unknown>>, name: string): string {
   const value = question[name];
   if (isText(value)) return value;
-  throw incomplete(`This question needs ${name}.`);
+  throw incomplete(`The request is missing the required field \`${name}\`.`);
 }
 
 function promiseRequest({
@@ -211,7 +226,7 @@ function promiseRequest({
   if (isText(cluster) && isText(from) && isText(to) && isNumber(term) && isNumber(forMs)) {
     return { cluster, from, to, term, forMs };
   }
-  throw incomplete('The question for a promise needs cluster, from, term and forMs.');
+  throw incomplete('A promise request requires the fields `cluster`, `from`, `term` and `forMs`.');
 }
 
 const incomplete = (text: string): OperatingError =>

@@ -52,12 +52,12 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch (error) {
-    const text = `The path of the request cannot be read: ${part} is not percent-encoded.`;
+    const text = `The request path is invalid: ${part} is not correctly percent-encoded.`;
     throw new OperatingError('refused', 'PathUnreadable', text, error);
   }
 }
 
 function unknownQuestion({ method, path }: Question, isPathKnown: boolean): Answer {
-  const text = `The operator knows no ${method} ${path}. Is it older than this command?`;
+  const text = `The operator does not support ${method} ${path}. It may be running an older version than the CLI.`;
   return refusalOf(isPathKnown ? 405 : 404, 'UnknownQuestion', text);
 }

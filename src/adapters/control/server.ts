@@ -72,7 +72,11 @@ async function answerSigned(ports: ControlPorts, request: GenuineRequest): Promi
   if (request.cluster === OPERATORS) return await answerPassedOn(ports, request);
   if (request.path === HEARTBEAT_PATH) return answerReport(ports, request);
   if (request.path === WATCH_PATH) return await answerWatch(ports, request);
-  return refusalOf(404, 'UnknownQuestion', `The operator knows no ${request.path}.`);
+  return refusalOf(
+    404,
+    'UnknownQuestion',
+    `The operator does not support the path ${request.path}.`,
+  );
 }
 
 function answerReport(ports: ControlPorts, { cluster, body }: GenuineRequest): Answer {
@@ -103,7 +107,7 @@ async function answerWatch(
 /** A cluster's key authorizes requests about that cluster only. */
 function requireOwn(cluster: string, question: { readonly cluster: string } | null): void {
   if (question?.cluster === cluster) return;
-  const text = `A message about another cluster was signed with the key of ${cluster}.`;
+  const text = `The request is signed with the key of cluster ${cluster}, but refers to a different cluster.`;
   throw new OperatingError('refused', 'ForeignCluster', text);
 }
 

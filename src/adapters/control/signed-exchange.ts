@@ -156,7 +156,7 @@ export class SignedExchange {
         if (index === ways.length - 1 || !isOfAnotherWay(error, way)) throw error;
       }
     }
-    throw new Error('there is no key');
+    throw new Error('could not sign the request: no key is available');
   }
 
   #note(name: string, way: Way): void {
@@ -232,7 +232,7 @@ function genuine(response: IncomingMessage, { endpoint, nonce, body, key }: Hear
   if (isSignature(expected, typeof signature === 'string' ? signature : undefined)) {
     return { status, body };
   }
-  const message = `${endpoint.host}:${endpoint.port} answered ${status} without a valid signature`;
+  const message = `${endpoint.host}:${endpoint.port} returned HTTP ${status} without a valid signature`;
   throw new OperatingError('refused', NOT_GENUINE, message);
 }
 
@@ -242,7 +242,11 @@ async function readBody(response: IncomingMessage, bytesMax = ANSWER_BYTES_MAX):
   for await (const part of response as AsyncIterable<Buffer>) {
     bytes += part.length;
     if (bytes > bytesMax) {
-      throw new OperatingError('refused', 'AnswerTooLong', `more than ${bytesMax} bytes`);
+      throw new OperatingError(
+        'refused',
+        'AnswerTooLong',
+        `the response exceeds the limit of ${bytesMax} bytes`,
+      );
     }
     parts.push(part);
   }

@@ -119,9 +119,9 @@ async function sendFile(
 const NOT_GENUINE = refusalOf(
   UNAUTHORIZED,
   'NotSigned',
-  'The request is not signed with the key of its cluster.',
+  "The request is not signed with the cluster's key.",
 );
-const UNREADABLE = refusalOf(400, 'Unreadable', 'The request could not be read.');
+const UNREADABLE = refusalOf(400, 'Unreadable', 'Could not read the request.');
 
 const headerOf = (request: IncomingMessage, name: string): string => {
   const value = request.headers[name];

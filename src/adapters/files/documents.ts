@@ -23,8 +23,8 @@ const KIND = 'PostgresCluster';
 /** Unsupported kinds that users may expect, each with the alternative to suggest. */
 const KINDS_ELSEWHERE: Readonly<Record<string, string>> = {
   Backup: 'run `pgswarm backup`',
-  ScheduledBackup: `write it under spec.backup.schedules of the ${KIND}`,
-  Restore: `use ${KIND}, the one kind there is`,
+  ScheduledBackup: `define the schedule under spec.backup.schedules in the ${KIND}`,
+  Restore: `use ${KIND}, the only supported kind`,
 };
 
 /** A file with more errors than this is probably the wrong file. */
@@ -70,8 +70,8 @@ export function documentOf(bytes: Buffer | null, path: string): Decoded {
   if (text !== null) {
     return { ...parseDocument(text, path), text: encoding === 'utf-8' ? text : null };
   }
-  const hint = 'save it as UTF-8: is it this file?';
-  const finding = errorAt(path, 'the file is not text in UTF-8', hint);
+  const hint = 'check that this is the right file, and save it as UTF-8';
+  const finding = errorAt(path, 'the file is not valid UTF-8 text', hint);
   return { document: undefined, findings: [finding], text };
 }
 
@@ -111,16 +111,16 @@ function readStart(file: number, bytesMax: number): Buffer {
 }
 
 const UNREADABLE: Readonly<Record<string, readonly [message: string, hint: string]>> = {
-  ENOENT: ['there is no such file', 'check the path'],
-  EISDIR: ['this is a directory', 'name the file in it'],
-  EACCES: ['the file may not be read', 'check its permissions'],
+  ENOENT: ['the file does not exist', 'check the path'],
+  EISDIR: ['the path is a directory', 'specify a cluster file instead'],
+  EACCES: ['could not read the file: permission denied', 'check the file permissions'],
 };
 
 function unreadable(path: string, error: unknown): Finding {
   const code = (error as NodeJS.ErrnoException).code ?? '';
   const known = Object.hasOwn(UNREADABLE, code) ? UNREADABLE[code] : undefined;
   const [message, hint] = known ?? [
-    `the file cannot be read: ${messageOf(error)}`,
+    `could not read the file: ${messageOf(error)}`,
     'check the path',
   ];
   return errorAt(path, message, hint);
@@ -168,8 +168,12 @@ const specOf = (document: PostgresCluster, others: readonly OtherCluster[], arou
 /** Reports only the first ERRORS_MAX errors, to limit processing time and output. */
 function hopeless(document: unknown, errors: readonly ErrorObject[]): Validated {
   const faults = foldErrors(errors.slice(0, ERRORS_MAX)).map(({ finding }) => finding);
-  const message = `more than ${ERRORS_MAX} things are wrong`;
-  const more = errorAt('document', message, 'correct these, and look again: is it this file?');
+  const message = `the file has more than ${ERRORS_MAX} errors`;
+  const more = errorAt(
+    'document',
+    message,
+    'check that this is the right file, fix the errors above, and try again',
+  );
   return { spec: null, document, findings: [...sortFindings(faults), more] };
 }
 
@@ -189,14 +193,15 @@ function schemaValidator(): ValidateFunction {
  */
 function checkKind(document: unknown): Finding | null {
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {
-    const hint = `begin with \`apiVersion: pgswarm.dev/v1\` and \`kind: ${KIND}\``;
-    return errorAt('document', 'this is not a mapping', hint);
+    const hint = `start the file with \`apiVersion: pgswarm.dev/v1\` and \`kind: ${KIND}\``;
+    return errorAt('document', 'the document must be a YAML mapping', hint);
   }
   const { kind } = document as { readonly kind?: unknown };
   if (typeof kind !== 'string' || kind === KIND || nearest(kind, [KIND]) !== null) return null;
   const instead = Object.hasOwn(KINDS_ELSEWHERE, kind) ? KINDS_ELSEWHERE[kind] : undefined;
-  if (instead !== undefined) return errorAt('kind', `${kind} is not part of this version`, instead);
-  return errorAt('kind', `there is no kind ${quoted(kind)}`, `write \`kind: ${KIND}\``);
+  if (instead !== undefined)
+    return errorAt('kind', `the kind ${kind} is not supported by this version of pgswarm`, instead);
+  return errorAt('kind', `unknown kind ${quoted(kind)}`, `use \`kind: ${KIND}\``);
 }
 
 /**

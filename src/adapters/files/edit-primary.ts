@@ -15,10 +15,10 @@ const PRIMARY =
   /(?<before>(?:^|[\s{,])(?:primary|"primary"|'primary')[ \t]*:[ \t]+)(?<quote>["']?)(?<name>[a-z0-9-]+)\k<quote>(?=[\s,}]|$)/gm;
 
 export function editPrimary(text: string | null, from: string, to: string): Edited {
-  if (text === null) return refused('the file is not text in UTF-8');
+  if (text === null) return refused('the file is not valid UTF-8 text');
   const before = parseDocument(text, 'file').document;
   const wanted = withPrimary(before, from, to);
-  if (wanted === null) return refused(`spec.primary is not ${from} in it`);
+  if (wanted === null) return refused(`the file does not set spec.primary to ${from}`);
   const edits = [...text.matchAll(PRIMARY)]
     .filter(({ groups }) => groups?.['name'] === from)
     .map(({ index, groups }) => {
@@ -28,7 +28,7 @@ export function editPrimary(text: string | null, from: string, to: string): Edit
     .filter((edited) => isDeepStrictEqual(parseDocument(edited, 'file').document, wanted));
   const [only, ...others] = edits;
   if (only !== undefined && others.length === 0) return { kind: 'edited', text: only };
-  return refused('the line `primary:` is not written so that it can be changed by itself');
+  return refused('the `primary:` field uses YAML syntax that cannot be edited automatically');
 }
 
 const refused = (because: string): Edited => ({ kind: 'refused', because });

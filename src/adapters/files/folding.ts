@@ -27,7 +27,7 @@ export interface SchemaFinding {
  * suspect a typo.
  */
 const LATER: Readonly<Record<string, string>> = {
-  'spec.postgres.extensions': 'put the extensions into an image of your own, `spec.image`',
+  'spec.postgres.extensions': 'install the extensions in a custom image and set `spec.image`',
   'spec.paused': 'use `pgswarm pause`',
 };
 
@@ -41,36 +41,36 @@ const FORMS: Readonly<Record<string, (text: string) => Said | null>> = {
   size: (text) => problemOf(parseSize(text)),
   duration: (text) => problemOf(parseDuration(text)),
   name: (text) => ({
-    message: `${quoted(text)} is not a name`,
-    hint: 'use small letters, digits and `-`, at most 30 characters, such as pg1',
+    message: `${quoted(text)} is not a valid name`,
+    hint: 'use up to 30 lowercase letters, digits and hyphens, for example pg1',
   }),
   identifier: (text) => ({
-    message: `${quoted(text)} is not a plain PostgreSQL name`,
-    hint: 'use small letters, digits and `_`, at most 63 characters',
+    message: `${quoted(text)} is not a valid unquoted PostgreSQL identifier`,
+    hint: 'use up to 63 lowercase letters, digits and underscores',
   }),
   hostname: (text) => ({
-    message: `${quoted(text)} is not a hostname`,
-    hint: 'write it as `docker node ls` shows it',
+    message: `${quoted(text)} is not a valid hostname`,
+    hint: 'use the hostname shown by `docker node ls`',
   }),
   nodeId: (text) => ({
-    message: `${quoted(text)} is not the id of a node`,
-    hint: 'write all 25 characters, as `docker node ls` shows them; a name goes under `hostname`',
+    message: `${quoted(text)} is not a valid node ID`,
+    hint: 'use the full 25-character ID shown by `docker node ls`, or use `hostname` to select the node by name',
   }),
   labelValue: (text) => ({
-    message: `${quoted(text)} is not a value of a label`,
-    hint: 'write it on one line, as `docker node inspect` shows it',
+    message: `${quoted(text)} is not a valid label value`,
+    hint: 'use a single-line value, as shown by `docker node inspect`',
   }),
   volume: (text) => ({
-    message: `${quoted(text)} is not the name of a volume`,
-    hint: 'write it as `docker volume ls` shows it on that node',
+    message: `${quoted(text)} is not a valid volume name`,
+    hint: "use the name shown by `docker volume ls` on the server's node",
   }),
   backup: (text) => ({
-    message: `${quoted(text)} is not the id of a backup`,
-    hint: 'write it as `pgswarm backups` shows it, such as 20261121T020000Z',
+    message: `${quoted(text)} is not a valid backup ID`,
+    hint: 'use an ID shown by `pgswarm backups`, such as 20261121T020000Z',
   }),
   image: (text) => ({
-    message: `${quoted(text)} is not the name of an image`,
-    hint: 'write it as for `docker pull`',
+    message: `${quoted(text)} is not a valid image name`,
+    hint: 'use the same format as for `docker pull`',
   }),
 };
 
@@ -112,7 +112,10 @@ function missing(place: readonly string[], schema: Schema, name: string): Schema
   const field = schema.properties?.[name];
   const meaning = field?.description === undefined ? '' : ` (${firstSentence(field.description)})`;
   const example = exampleOf(name, field);
-  const hint = example === null ? `add it${meaning}` : `add it, such as ${example}${meaning}`;
+  const hint =
+    example === null
+      ? `add the field${meaning}`
+      : `add the field, for example ${example}${meaning}`;
   // Point at the missing field rather than its parent, so that its siblings are still checked.
   return {
     place: [...place, name],
@@ -129,10 +132,14 @@ function unknownField(place: readonly string[], schema: Schema, name: string): S
     later === undefined
       ? errorAt(
           path,
-          `there is no field ${quoted(name)} here`,
-          meant === null ? `known here: ${known.join(', ')}` : `did you mean \`${meant}\`?`,
+          `unknown field ${quoted(name)}`,
+          meant === null ? `valid fields are: ${known.join(', ')}` : `did you mean \`${meant}\`?`,
         )
-      : errorAt(path, `${quoted(name)} is not part of this version`, `remove it; ${later}`);
+      : errorAt(
+          path,
+          `the field ${quoted(name)} is not supported by this version of pgswarm`,
+          `remove the field; instead, ${later}`,
+        );
   return { place: [...place, name], finding };
 }
 
@@ -140,8 +147,8 @@ const badKey = (place: readonly string[], name: string): SchemaFinding => ({
   place: [...place, name],
   finding: errorAt(
     fieldPath(pathOf(place), name),
-    `${quoted(name)} is not a name of a label`,
-    'write it without `=` and spaces: `rack: b`',
+    `${quoted(name)} is not a valid label name`,
+    'use a name without `=` or spaces, for example `rack: b`',
   ),
 });
 
@@ -159,18 +166,21 @@ function wrongValue(error: ErrorObject, schema: Schema): Said {
 
 function wrongNode(value: unknown): Said {
   const given = Object.keys(value as object);
-  const hint = 'keep exactly one of `hostname`, `id` and `labels`';
-  if (given.length === 0) return { message: 'no node is chosen', hint };
-  return { message: `the node is chosen ${given.length} times: ${given.join(', ')}`, hint };
+  const hint = 'specify exactly one of `hostname`, `id` and `labels`';
+  if (given.length === 0) return { message: 'no node is specified', hint };
+  return {
+    message: `the node is specified in ${given.length} different ways: ${given.join(', ')}`,
+    hint,
+  };
 }
 
 const NOUNS: Readonly<Record<string, string>> = {
   object: 'a mapping (`name: value` lines)',
   array: 'a list (lines that begin with `-`)',
-  string: 'a text',
-  integer: 'a whole number',
+  string: 'a string',
+  integer: 'an integer',
   number: 'a number',
-  boolean: 'true or false',
+  boolean: 'a boolean (true or false)',
   null: 'nothing',
 };
 
@@ -188,19 +198,23 @@ function wrongType(value: unknown, schema: Schema): Said {
   const example = exampleOf(null, schema);
   const such = example === null ? '' : `, such as ${example}`;
   if (kind === 'null') {
-    return { message: 'there is no value', hint: `write one${such}, or remove it` };
+    return {
+      message: 'the field has no value',
+      hint: `specify a value${such}, or remove the field`,
+    };
   }
-  const message = `must be ${wanted.map(nounOf).join(' or ')}, and is ${nounOf(kind)}`;
+  const found = typeof value === 'number' ? `the number ${value}` : nounOf(kind);
+  const message = `expected ${wanted.map(nounOf).join(' or ')}, but found ${found}`;
   return {
     message,
-    hint: quoting(value, wanted) ?? `write ${wanted.map(nounOf).join(' or ')}${such}`,
+    hint: quoting(value, wanted) ?? `specify ${wanted.map(nounOf).join(' or ')}${such}`,
   };
 }
 
 /** Returns a hint if an integer was quoted, which makes it a string in YAML. */
 function quoting(value: unknown, wanted: readonly string[]): string | null {
   if (wanted.includes('integer') && typeof value === 'string' && /^\d+$/.test(value)) {
-    return `write it without quotation marks: ${value}`;
+    return `remove the quotation marks around ${value}`;
   }
   return null;
 }
@@ -211,29 +225,29 @@ function wrongChoice(value: unknown, schema: Schema, error: ErrorObject): Said {
   const shown = typeof value === 'object' && value !== null ? nounOf(kindOf(value)) : String(value);
   // Do not suggest a similar spelling for numbers: 19 is not a typo for 15.
   const meant = typeof value === 'number' ? null : nearest(shown, allowed);
-  const hint = `write ${(meant === null ? allowed : [meant]).join(' or ')}`;
-  return { message: `${quoted(shown)} is not possible here`, hint };
+  const hint = `use ${(meant === null ? allowed : [meant]).join(' or ')}`;
+  return { message: `invalid value ${quoted(shown)}`, hint };
 }
 
 /** Messages for the schema's limit keywords. */
 const BOUNDS: Readonly<
   Record<string, (limit: number) => readonly [message: string, hint: string]>
 > = {
-  minimum: (limit) => [`must be ${limit} or more`, 'use a larger number'],
-  maximum: (limit) => [`must be ${limit} or less`, 'use a smaller number'],
-  minLength: () => ['must not be empty', 'write a value'],
-  maxLength: (limit) => [`is longer than ${limit} characters`, 'shorten it'],
-  minItems: (limit) => [`must have ${limit} or more items`, 'add one'],
-  maxItems: (limit) => [`has more than ${limit} items`, 'remove some'],
-  minProperties: (limit) => [`must have ${limit} or more fields`, 'add one'],
-  maxProperties: (limit) => [`has more than ${limit} fields`, 'remove some'],
+  minimum: (limit) => [`must be at least ${limit}`, 'use a larger number'],
+  maximum: (limit) => [`must be at most ${limit}`, 'use a smaller number'],
+  minLength: () => ['must not be empty', 'specify a value'],
+  maxLength: (limit) => [`must not be longer than ${limit} characters`, 'use a shorter value'],
+  minItems: (limit) => [`must have ${limit} or more items`, 'add an item'],
+  maxItems: (limit) => [`must not have more than ${limit} items`, 'remove some items'],
+  minProperties: (limit) => [`must have ${limit} or more fields`, 'add a field'],
+  maxProperties: (limit) => [`must not have more than ${limit} fields`, 'remove some fields'],
 };
 
 function outOfBounds(error: ErrorObject): Said {
   const { limit } = error.params as { readonly limit?: number };
   const bound = BOUNDS[error.keyword]?.(limit ?? 0);
   if (bound === undefined) {
-    return { message: error.message ?? 'is wrong', hint: 'see the reference' };
+    return { message: error.message ?? 'invalid value', hint: 'see the cluster file reference' };
   }
   return { message: bound[0], hint: bound[1] };
 }

@@ -24,20 +24,20 @@ const RESERVED = /^[@`%*]/;
 const QUOTED_PART = /^(?:"(?:[^"\\]|\\.)*"|'(?:[^']|'')*')\s*[^\s#]/;
 
 const inQuotes = (value: string): string => `'${value.trimEnd().replaceAll("'", "''")}'`;
-const write = (text: string): string => `write ${quoted(text)}`;
+const write = (text: string): string => `change the field to ${quoted(text)}`;
 
 const strangeSpace: Judge = (line) => {
   const column = line.search(SPACE);
   if (column === -1 || /^\s*#/.test(line)) return null;
   const code = line.charCodeAt(column).toString(16).toUpperCase().padStart(4, '0');
-  const message = `there is a character that only looks like a space (U+${code})`;
-  return { column, message, hint: 'type an ordinary space in its place' };
+  const message = `the line contains a Unicode space character (U+${code}) that YAML does not treat as whitespace`;
+  return { column, message, hint: 'replace the character with an ordinary space' };
 };
 
 const noSpace: Judge = (line) => {
   const { before, name, value } = NO_SPACE.exec(line)?.groups ?? {};
   if (before === undefined || name === undefined || value === undefined) return null;
-  const message = `there is no space behind the colon of ${name}`;
+  const message = `a space is missing after "${name}:"`;
   return { column: before.length, message, hint: write(`${name}: ${value.trimEnd()}`) };
 };
 
@@ -46,11 +46,12 @@ const unquoted: Judge = (line) => {
   if (before === undefined || name === undefined || value === undefined) return null;
   const hint = write(`${name}: ${inQuotes(value)}`);
   if (RESERVED.test(value)) {
-    const message = `a value that begins with ${value.charAt(0)} needs quotation marks`;
+    const message = `a value that begins with ${value.charAt(0)} must be quoted`;
     return { column: before.length, message, hint };
   }
   if (!QUOTED_PART.test(value)) return null;
-  const message = 'there is more behind the quotation marks: they must hold the whole value';
+  const message =
+    'unexpected text after the closing quotation mark; the entire value must be quoted';
   return { column: before.length, message, hint };
 };
 

@@ -31,7 +31,7 @@ export const tooLarge = (sourceName: string): Parsed =>
   problem(
     sourceName,
     'the file is larger than 1 MB',
-    'a cluster takes a few lines: is it this file?',
+    'check that this is the right file; cluster files are usually much smaller',
   );
 
 /** Parses exactly one document. `sourceName`, a file name or `stdin`, appears in findings. */
@@ -46,21 +46,29 @@ export function parseYaml(text: string, sourceName: string): Parsed {
   // Ignore the empty documents produced by a trailing `---` or a comment before the first `---`.
   const [document, ...more] = documents.filter((found) => found !== null && found !== undefined);
   if (document === undefined) {
-    return problem(sourceName, 'the file is empty', 'write one PostgresCluster, as in examples/');
+    return problem(
+      sourceName,
+      'the file is empty',
+      'define a PostgresCluster; see examples/ for sample files',
+    );
   }
   if (more.length > 0) {
-    const message = `the file holds ${more.length + 1} documents`;
-    return problem(sourceName, message, 'write each cluster in a file of its own');
+    const message = `the file contains ${more.length + 1} YAML documents, but only one is allowed`;
+    return problem(sourceName, message, 'put each cluster in a separate file');
   }
   if (isTooLarge(document)) {
-    return problem(sourceName, 'its aliases stand for too much', 'write the values themselves');
+    return problem(
+      sourceName,
+      'the document is too large after expanding YAML aliases',
+      'replace the aliases with explicit values',
+    );
   }
   if (typeof document !== 'object' || Array.isArray(document)) {
     const kind = Array.isArray(document) ? 'a list' : 'a single value';
     return problem(
       sourceName,
-      `the file holds ${kind}, and not a mapping`,
-      'begin with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
+      `the file must contain a YAML mapping, but contains ${kind}`,
+      'start the file with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
     );
   }
   keepTexts(document, text, BOUNDS);
@@ -70,16 +78,17 @@ export function parseYaml(text: string, sourceName: string): Parsed {
 function notYaml(error: unknown, text: string, sourceName: string): Parsed {
   const reason = error instanceof YAMLException ? error.reason : String(error);
   const mark = error instanceof YAMLException ? error.mark : undefined;
-  if (mark === undefined) return problem(sourceName, `not YAML: ${reason}`, 'correct the file');
+  if (mark === undefined)
+    return problem(sourceName, `invalid YAML: ${reason}`, 'fix the syntax error');
   const lines = text.split(/\r\n|\r|\n/);
   const cause = causeOf(lines, mark.line);
   const { line: number, column } = cause ?? mark;
   const path = `${sourceName}:${number + 1}:${column + 1}`;
-  if (cause !== null) return problem(path, `not YAML: ${cause.message}`, cause.hint);
+  if (cause !== null) return problem(path, `invalid YAML: ${cause.message}`, cause.hint);
   const line = lines[mark.line] ?? '';
   const hint =
-    line.trim() === '' ? 'look at the lines above' : `look at this line: ${quoted(line.trim())}`;
-  return problem(path, `not YAML: ${reason}`, hint);
+    line.trim() === '' ? 'check the preceding lines' : `check this line: ${quoted(line.trim())}`;
+  return problem(path, `invalid YAML: ${reason}`, hint);
 }
 
 /**

@@ -43,20 +43,20 @@ export async function postVerdict(
     throw notTaken(messageOf(cause));
   });
   await response.body?.cancel();
-  if (!response.ok) throw notTaken(`status ${response.status}`);
+  if (!response.ok) throw notTaken(`the server returned HTTP ${response.status}`);
 }
 
 const notTaken = (because: string): OperatingError =>
-  new OperatingError(
-    'transient',
-    'StatusNotTaken',
-    `the commit's status was not taken: ${because}`,
-  );
+  new OperatingError('transient', 'StatusNotTaken', `could not post the commit status: ${because}`);
 
 /** Parses one HTTP header line, such as `Authorization: Bearer …`. */
 function headerOf(text: string, file: string): Record<string, string> {
   const match = /^([\w-]+):\s*([^\r\n]+)$/.exec(text.trim());
   const [, name, value] = match ?? [];
   if (name !== undefined && value !== undefined) return { [name]: value };
-  throw new OperatingError('refused', 'StatusHeader', `${file} must hold one line, Name: value`);
+  throw new OperatingError(
+    'refused',
+    'StatusHeader',
+    `${file} must contain a single HTTP header in the form "Name: value"`,
+  );
 }

@@ -12,13 +12,13 @@ const KNOWN: readonly Known[] = [
   {
     pattern: /host key verification failed|remote host identification has changed/i,
     code: 'GitHostUnknown',
-    hint: 'the host key in PGSWARM_GIT_KNOWN_HOSTS_FILE must be that of the server: ssh-keyscan HOST',
+    hint: "PGSWARM_GIT_KNOWN_HOSTS_FILE must contain the Git server's host key; to get it, run: ssh-keyscan HOST",
   },
   {
     pattern:
       /authentication failed|could not read (username|password)|permission denied|access denied|invalid (username|credentials)|returned error: 40[13]|not allowed to push|protected branch|pre-receive hook declined|access denied or repository not exported/i,
     code: 'GitDenied',
-    hint: 'check the token or the key, and what it may do in this repository',
+    hint: 'check the access token or SSH key and its permissions on the repository',
   },
   {
     pattern: /couldn't find remote ref|remote branch .* not found/i,
@@ -29,19 +29,19 @@ const KNOWN: readonly Known[] = [
     pattern:
       /repository .*not found|does not appear to be a git repository|no such (repository|project)|returned error: (404|410)|unable to update url base|redirect|repository not exported/i,
     code: 'GitRepositoryMissing',
-    hint: 'was it moved? Then change PGSWARM_GIT_REPOSITORY',
+    hint: 'if the repository has moved, update PGSWARM_GIT_REPOSITORY',
   },
   {
     pattern:
       /\[rejected\]|non-fast-forward|fetch first|failed to update ref|cannot lock ref|stale info/i,
     code: 'GitOutrun',
-    hint: 'somebody else has pushed; it is done again on top of that',
+    hint: 'another commit was pushed concurrently; pgswarm will retry on top of it',
   },
   {
     pattern:
       /could not resolve|unable to (access|connect|look up)|connection (refused|timed out|reset|closed)|could not read from remote|timed out|early eof|hung up|no route to host|network is unreachable|rpc failed|returned error: 5\d\d/i,
     code: 'GitUnreachable',
-    hint: 'it is tried again; the clusters go on',
+    hint: 'pgswarm will retry; running clusters are not affected',
   },
 ];
 
@@ -50,7 +50,7 @@ export function gitFailure(command: string, complaint: string): OperatingError {
   const words = lastWords(complaint);
   const hint = known === undefined ? '' : ` (${known.hint})`;
   const code = known?.code ?? 'GitFailed';
-  return new OperatingError('transient', code, `git ${command}: ${words}${hint}`);
+  return new OperatingError('transient', code, `git ${command} failed: ${words}${hint}`);
 }
 
 /**

@@ -96,7 +96,7 @@ export class GitFiles {
 }
 
 function tooMuch(): OperatingError {
-  const text = `the files that mention ${MARKS.join(' or ')} have more than ${TEXT_BYTES_MAX / 1024 ** 2} MB in all; name a folder in PGSWARM_GIT_PATH`;
+  const text = `the files that mention ${MARKS.join(' or ')} exceed the total size limit of ${TEXT_BYTES_MAX / 1024 ** 2} MB; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
   return new OperatingError('transient', 'GitTooManyFiles', text);
 }
 

@@ -43,7 +43,7 @@ export async function askGit(args: readonly string[], options: GitOptions): Prom
 }
 
 const failure = (args: readonly string[], { status, complaint }: Ended): OperatingError =>
-  gitFailure(commandOf(args), complaint.trim() || `it ended with ${status}`);
+  gitFailure(commandOf(args), complaint.trim() || `the process exited with status ${status}`);
 
 const commandOf = (args: readonly string[]): string =>
   args.find((each) => !each.startsWith('-')) ?? '';
@@ -81,20 +81,24 @@ async function run(args: readonly string[], options: GitOptions): Promise<Ended>
     child.on('close', (code, killedBy) => resolve(code ?? killedBy ?? 'unknown'));
   })
     .catch((error: unknown) => {
-      throw new OperatingError('transient', 'GitMissing', `git cannot be run: ${String(error)}`);
+      throw new OperatingError('transient', 'GitMissing', `could not run git: ${String(error)}`);
     })
     .finally(() => signal.removeEventListener('abort', end));
   options.signal.throwIfAborted();
   const command = commandOf(args);
   if (timeout.aborted) throw late(command, options.timeoutMs ?? TIMEOUT_MS);
   if (options.onOutput === undefined && bytes > OUTPUT_BYTES_MAX) {
-    throw gitFailure(command, 'it says more than 64 MB: the repository is too large');
+    throw gitFailure(command, 'the output exceeded 64 MB because the repository is too large');
   }
   return { status, output: Buffer.concat(output).toString('utf8'), complaint };
 }
 
 const late = (command: string, ms: number): OperatingError =>
-  new OperatingError('transient', 'GitUnreachable', `git ${command} did not end in ${ms / 1000} s`);
+  new OperatingError(
+    'transient',
+    'GitUnreachable',
+    `git ${command} timed out after ${ms / 1000} s`,
+  );
 
 /** Kills the whole process group, to include ssh and git's helper processes. */
 function endGroup(pid: number | undefined): void {

@@ -69,7 +69,7 @@ export class GitRepository {
       return [{ path: name, blob, mode }];
     });
     if (entries.length <= FILES_MAX) return entries;
-    const text = `there are ${entries.length} YAML files in the repository, and ${FILES_MAX} may be; name a folder in PGSWARM_GIT_PATH`;
+    const text = `the repository contains ${entries.length} YAML files, but the limit is ${FILES_MAX}; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
     throw new OperatingError('transient', 'GitTooManyFiles', text);
   }
 
@@ -282,7 +282,7 @@ export async function readSecret(path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
-    const text = `the secret ${path} cannot be read: ${messageOf(error)}; is it among the operator service's secrets?`;
+    const text = `could not read the secret ${path}: ${messageOf(error)}; check that the secret is attached to the operator service`;
     throw new OperatingError('transient', 'GitSecretMissing', text);
   }
 }

@@ -32,7 +32,12 @@ export function createWebhookServer(ports: WebhookPorts): Server {
         send(response, each, each.status === 413 ? { connection: 'close' } : {});
       },
       // The sender may be unauthenticated, so give no details.
-      () => refusalOf(503, 'WebhookFailed', 'The operator cannot take it now; send it again.'),
+      () =>
+        refusalOf(
+          503,
+          'WebhookFailed',
+          'The operator could not process the webhook. Try again later.',
+        ),
     ),
   );
   return limitConnections(server, { all: CONNECTIONS_MAX, fromOne: CONNECTIONS_MAX });
@@ -40,11 +45,16 @@ export function createWebhookServer(ports: WebhookPorts): Server {
 
 async function answer(ports: WebhookPorts, request: IncomingMessage): Promise<Answer> {
   if (request.url?.split('?')[0] !== WEBHOOK_PATH) {
-    return refusalOf(404, 'UnknownPath', `Webhooks go to ${WEBHOOK_PATH}.`);
+    return refusalOf(404, 'UnknownPath', `Send webhooks to ${WEBHOOK_PATH}.`);
   }
-  if (request.method !== 'POST') return refusalOf(405, 'NotPosted', 'A webhook is posted.');
+  if (request.method !== 'POST')
+    return refusalOf(405, 'NotPosted', 'Webhooks must use the POST method.');
   if (!(Number(request.headers['content-length']) <= BODY_BYTES_MAX)) {
-    return refusalOf(413, 'BodyTooLarge', 'It is larger than 25 MB, or does not say how large.');
+    return refusalOf(
+      413,
+      'BodyTooLarge',
+      'The request body exceeds 25 MB, or the Content-Length header is missing.',
+    );
   }
   const secret = (await ports.secret()).trim();
   const signature = await signatureOf(secret, request);
@@ -71,14 +81,14 @@ function whyForeign(
   headers: IncomingMessage['headers'],
 ): string | null {
   const { 'x-hub-signature-256': signed, 'x-gitlab-token': token } = headers;
-  if (secret === '') return 'The secret of the webhook is empty: nothing can be signed with it';
+  if (secret === '') return 'Could not verify the request because the webhook secret is empty';
   if (typeof signed === 'string') {
-    return isSame(signed, signature) ? null : 'The signature is not that of the secret';
+    return isSame(signed, signature) ? null : 'The signature does not match the webhook secret';
   }
   if (typeof token === 'string') {
-    return isSame(token, secret) ? null : 'The token is not the secret';
+    return isSame(token, secret) ? null : 'The token does not match the webhook secret';
   }
-  return 'It is not signed: there is neither X-Hub-Signature-256 nor X-Gitlab-Token';
+  return 'The request is not signed: an X-Hub-Signature-256 or X-Gitlab-Token header is required';
 }
 
 /** Compares in constant time, even if the lengths differ. */

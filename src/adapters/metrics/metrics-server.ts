@@ -26,7 +26,7 @@ export async function serveMetrics(
     createServer(
       answering(log, async (request, response) => {
         if (request.url === METRICS_PATH) await sendMetrics(response, exposition);
-        else response.writeHead(404).end(`there is ${METRICS_PATH}\n`);
+        else response.writeHead(404).end(`Not found. Metrics are served at ${METRICS_PATH}\n`);
       }),
     ),
     METRICS_LIMITS,
@@ -44,7 +44,7 @@ export async function sendMetrics(
     const text = await exposition.text();
     response.writeHead(200, { 'content-type': exposition.contentType }).end(text);
   } catch (error) {
-    const text = `the metrics could not be read: ${messageOf(error)}`;
+    const text = `could not collect metrics: ${messageOf(error)}`;
     throw new OperatingError('fatal', 'MetricsUnreadable', text, error);
   }
 }

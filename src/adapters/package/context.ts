@@ -24,7 +24,7 @@ export interface Program {
 export function installedProgram(folder = PACKAGE_FOLDER): Program {
   const compiled = join(folder, 'dist');
   if (!existsSync(join(compiled, 'main.js'))) {
-    const text = `There is no compiled program in ${compiled}. First: npm run build`;
+    const text = `Could not find the compiled program in ${compiled}. To build it, run: npm run build`;
     throw new OperatingError('refused', 'NotCompiled', text);
   }
   return { folder, compiled, packages: installedPackages(folder) };

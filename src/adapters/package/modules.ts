@@ -30,6 +30,6 @@ function findPackage(name: string, from: string): Package {
     if (existsSync(join(place, 'package.json'))) return packageIn(realpathSync(place));
     if (folder === dirname(folder)) break;
   }
-  const text = `The package ${name}, which ${from} needs, is not installed: install pgswarm anew.`;
+  const text = `The package ${name}, required by ${from}, is not installed. Reinstall pgswarm.`;
   throw new OperatingError('refused', 'InstallationIncomplete', text);
 }

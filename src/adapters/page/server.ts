@@ -65,7 +65,7 @@ class Visitors {
       return;
     }
     if (request.method !== 'GET' && request.method !== 'HEAD') {
-      sendText(response, 405, 'This page is for looking only.');
+      sendText(response, 405, 'This page is read-only.');
       return;
     }
     const isKnown = this.#sessions.isOpen(request.headers.cookie, this.#nowMs());
@@ -74,7 +74,8 @@ class Visitors {
       else this.#askForToken(response, false);
     } else if (pathname === '/events') {
       if (isKnown) await this.#stream(response, searchParams.get('cluster') ?? '');
-      else sendText(response, 401, 'Log in first: pgswarm page prints a link.');
+      else
+        sendText(response, 401, 'You are not logged in. Run `pgswarm page` to get a login link.');
     } else {
       this.#sendAsset(request, response, pathname);
     }
@@ -83,7 +84,7 @@ class Visitors {
   async #logIn(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const given = new URLSearchParams(await readBody(request, LOGIN_BYTES_MAX)).get('token') ?? '';
     if (!this.#sessions.isToken(given.trim())) {
-      this.#ports.log.info('a login to the web page was refused', {
+      this.#ports.log.info('Rejected a web page login with an invalid token', {
         address: request.socket.remoteAddress,
       });
       this.#askForToken(response, true);
@@ -102,14 +103,18 @@ class Visitors {
 
   #sendAsset(request: IncomingMessage, response: ServerResponse, path: string): void {
     const asset = this.#assets.get(path);
-    if (asset === undefined) sendText(response, 404, 'There is nothing here.');
+    if (asset === undefined) sendText(response, 404, 'Page not found.');
     else if (request.headers['if-none-match'] === asset.etag) response.writeHead(304).end();
     else response.writeHead(200, headersOf(asset)).end(asset.bytes);
   }
 
   async #stream(response: ServerResponse, cluster: string): Promise<void> {
     if (this.#streams >= STREAMS_MAX) {
-      sendText(response, 503, `${STREAMS_MAX} browsers watch already; close one of them.`);
+      sendText(
+        response,
+        503,
+        `The limit of ${STREAMS_MAX} connected browsers has been reached. Close the page in another browser and try again.`,
+      );
       return;
     }
     const gone = new AbortController();

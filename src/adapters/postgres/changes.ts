@@ -51,7 +51,7 @@ export class Changes {
       await ask(this.#connection, statement);
       return true;
     } catch (error) {
-      this.problems.push(`${shown}: ${messageOf(error)}`);
+      this.problems.push(`could not execute ${shown}: ${messageOf(error)}`);
       return false;
     }
   }

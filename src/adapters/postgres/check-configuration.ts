@@ -87,14 +87,16 @@ async function sessionLibraries(
 function requireMemory(megabytes: number): void {
   const all = Math.floor(totalmem() / MEGABYTE);
   if (megabytes <= all) return;
-  throw refused(`PostgreSQL would need ${megabytes} MB of shared memory, the machine has ${all}`);
+  throw refused(
+    `PostgreSQL would need ${megabytes} MB of shared memory, but the node has only ${all} MB of memory`,
+  );
 }
 
 const refused = (words: string, cause?: unknown): OperatingError =>
   new OperatingError(
     'refused',
     'ParameterRefused',
-    `trying the settings of the spec, which were left as they were: ${words} (correct spec.postgres.parameters)`,
+    `could not apply the new PostgreSQL settings: ${words} (the previous settings were kept; fix spec.postgres.parameters)`,
     cause,
   );
 
@@ -105,6 +107,6 @@ export async function checkHba(connection: LocalConnection): Promise<void> {
   });
   if (errors.length === 0) return;
   const words = errors.map(({ line, error }) => `${line}: ${error}`).join('; ');
-  const message = `pg_hba.conf was left as it was: ${words} (correct spec.postgres.hba)`;
+  const message = `could not update pg_hba.conf: ${words} (the previous rules were kept; fix spec.postgres.hba)`;
   throw new OperatingError('refused', 'HbaRefused', message);
 }

@@ -25,5 +25,7 @@ export const COLUMN_TYPES: CustomTypesConfig = {
 function wholeNumber(text: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value)) return value;
-  throw new Error(`${text} is too large to be read as a number: the statement casts it to text`);
+  throw new Error(
+    `${text} is too large to be read as a JavaScript number; cast the column to text in the query`,
+  );
 }

@@ -39,7 +39,7 @@ export function parseControlData(text: string): ControlFields {
       throw new OperatingError(
         'refused',
         'ControlDataUnknown',
-        `pg_controldata says no "${label}"`,
+        `could not find "${label}" in the output of pg_controldata`,
       );
     }
     return [field, value];

@@ -101,7 +101,7 @@ async function ensureExtensions(
     await ask(connection, 'set search_path = public');
     await changes.on(connection).makeEach(extensionStatements(database, present));
   } catch (error) {
-    changes.problems.push(`connecting to the database ${database.name}: ${messageOf(error)}`);
+    changes.problems.push(`could not connect to database ${database.name}: ${messageOf(error)}`);
   } finally {
     connection.close();
   }

@@ -14,119 +14,126 @@ const KNOWN: readonly KnownFailure[] = [
     pattern: /(^|; )directory "[^"]*" does not exist/,
     reason: 'TablespaceMissing',
     advice:
-      'a tablespace was created there, and this server does not have the directory: make it, owned by postgres. ' +
-      'Below the data volume every server makes its own',
+      'a tablespace uses this directory, but it is missing on this server; create it with postgres as its owner. ' +
+      'Only directories inside the data volume are created automatically',
   },
   {
     pattern: /shared memory segment/,
     reason: 'SharedMemoryRefused',
-    advice: 'a container has 64 MB in /dev/shm unless it is given more; only postgres writes there',
+    advice:
+      "a container's /dev/shm is limited to 64 MB by default, and only PostgreSQL writes to it",
   },
   {
     pattern: /replication slot "[^"]*" does not exist/,
     reason: 'SlotMissing',
-    advice: 'the upstream makes it when it is primary and this server is in the spec',
+    advice:
+      'the upstream creates the slot once it is the primary and this server is listed in the spec',
   },
   {
     pattern: /requested WAL segment .* has already been removed/,
     reason: 'WalRemoved',
     advice:
-      'the upstream does not have the WAL any more that this server needs: it is cloned again',
+      'the upstream no longer has the WAL that this server needs, so this server will be cloned again',
   },
   {
     pattern: /can no longer (get changes|access)|invalidat/,
     reason: 'SlotLost',
-    advice: 'the upstream makes it anew when it is primary',
+    advice: 'the upstream recreates the replication slot when it is running as the primary',
   },
   {
     pattern:
       /in this server's history|child of (this server's history|database system)|forked off|no more WAL on requested timeline|highest timeline .* is behind|does not contain minimum recovery point|unexpected (previous )?timeline ID/,
     reason: 'TimelineDiverged',
-    advice: 'this server has WAL that the upstream never had: it is rewound, or cloned again',
+    advice:
+      "this server's WAL has diverged from the upstream, so this server will be rewound or cloned again",
   },
   {
     pattern: /could not (locate|find) (a valid|required|the database|redo)|WAL ends before/,
     reason: 'RecoveryImpossible',
-    advice: 'WAL is missing in the data directory: a standby is cloned again',
+    advice:
+      'required WAL is missing from the data directory; a standby in this state will be cloned again',
   },
   {
     pattern: /could not load .*pg_hba\.conf/,
     reason: 'HbaRefused',
-    advice: 'correct spec.postgres.hba',
+    advice: 'fix spec.postgres.hba',
   },
   {
     pattern: /No space left on device|disk full/i,
     reason: 'DataVolumeFull',
-    advice: 'the volume is full: free disk space on its file system',
+    advice: 'the volume is full; free disk space on its file system',
   },
   {
     pattern: /Address already in use/,
     reason: 'PortInUse',
-    advice: 'another program listens on this port: stop it, or give the server another port',
+    advice:
+      'another program is listening on this port; stop that program or assign a different port to the server',
   },
   {
     pattern: /password authentication failed|no password supplied/,
     reason: 'PasswordRefused',
-    advice: 'the upstream has another password: its roles are set when it runs as primary',
+    advice:
+      'the upstream expects a different password; its passwords are updated when it runs as the primary',
   },
   {
     pattern: /no pg_hba\.conf entry|pg_hba\.conf rejects/,
     reason: 'AccessRefused',
-    advice: 'the upstream does not admit this address: check spec.network.subnet',
+    advice: 'the upstream does not allow connections from this address; check spec.network.subnet',
   },
   {
     pattern: /could not translate host name|ENOTFOUND|EAI_AGAIN/,
     reason: 'UpstreamUnknown',
-    advice: 'the name is not known on the network: check that the service of the upstream runs',
+    advice: "the host name could not be resolved; check that the upstream's service is running",
   },
   {
     pattern:
       /the database system is (shutting down|starting up|not (yet )?accepting connections|in recovery mode)|server closed the connection|terminating connection/,
     reason: 'UpstreamRestarting',
-    advice: 'the upstream is being stopped or started: this is tried again',
+    advice: 'the upstream is starting up or shutting down; pgswarm will retry',
   },
   {
     pattern:
       /Connection refused|ECONNREFUSED|could not connect|timeout expired|ETIMEDOUT|No route to host|EHOSTUNREACH|timeout/i,
     reason: 'UpstreamUnreachable',
     advice:
-      'the server does not answer: check that it runs, that the network carries traffic, and that the machine is not overloaded',
+      'the server is not responding; check that it is running, that the network is working, and that the node is not overloaded',
   },
   {
     pattern:
       /unrecognized configuration parameter|invalid value for parameter|configuration file .* contains errors|syntax error in file/,
     reason: 'ParameterRefused',
-    advice: 'correct spec.postgres.parameters',
+    advice: 'fix spec.postgres.parameters',
   },
   {
     pattern: /recovery aborted because of insufficient parameter settings/,
     reason: 'ParameterTooLow',
-    advice: 'the primary runs with a higher value: raise it in spec.postgres.parameters',
+    advice: 'the primary uses a higher value; increase the parameter in spec.postgres.parameters',
   },
   {
     pattern: /could not map anonymous shared memory|Cannot allocate memory|out of memory/i,
     reason: 'OutOfMemory',
-    advice: 'lower shared_buffers, or give the machine more memory',
+    advice: 'reduce shared_buffers or add memory to the node',
   },
   {
     pattern: /database files are incompatible|was initialized by PostgreSQL version/,
     reason: 'VersionMismatch',
-    advice: 'the data directory is of another PostgreSQL version: use an image that has it',
+    advice:
+      'the data directory was created by a different PostgreSQL version; use an image with that version',
   },
   {
     pattern: /has (invalid|wrong) (permissions|ownership)|Permission denied/,
     reason: 'PermissionDenied',
-    advice: 'give the data volume to the user postgres, mode 0700',
+    advice: 'the data volume must be owned by the postgres user and have mode 0700',
   },
   {
     pattern: /Read-only file system|Input\/output error/,
     reason: 'VolumeBroken',
-    advice: 'the disk reports errors: check the kernel log of the node',
+    advice: "the disk is reporting errors; check the node's kernel log",
   },
   {
     pattern: /ENOENT|spawn/,
     reason: 'ProgramsMissing',
-    advice: 'PostgreSQL is not in the image: check PATH or PGSWARM_PG_BIN',
+    advice: 'the PostgreSQL programs were not found in the image; check PATH or PGSWARM_PG_BIN',
   },
 ];
 
@@ -136,9 +143,9 @@ const LOCKED_OUT = /role "postgres" (does not exist|is not permitted to log in)/
 /** Explains why pgswarm cannot query a running server. */
 export function explainSilence(words: string): Problem {
   const advice = LOCKED_OUT.test(words)
-    ? ' (pgswarm needs it: another superuser can say ALTER ROLE postgres LOGIN, or ALTER ROLE … RENAME TO postgres)'
+    ? ' (pgswarm requires the postgres role; as another superuser, run ALTER ROLE postgres LOGIN or ALTER ROLE … RENAME TO postgres)'
     : '';
-  const message = `PostgreSQL runs, but pgswarm cannot ask it anything: ${words}${advice}`;
+  const message = `PostgreSQL is running, but pgswarm could not query it: ${words}${advice}`;
   return { reason: 'NotAnswering', message };
 }
 

@@ -29,14 +29,14 @@ export async function readLastCheckpoint(
   const bytes = await readStart(join(dataDirectory, 'global/pg_control'));
   const version = bytes.readUInt32LE(AT.version);
   if (endianness() !== 'LE' || !VERSIONS.includes(version)) {
-    throw new Error(`pg_control has the unknown version ${version}`);
+    throw new Error(`unsupported pg_control version ${version}`);
   }
   if (bytes.readInt32LE(AT.state) !== SHUT_DOWN) return null;
   const timeline = bytes.readUInt32LE(AT.timeline);
   const place = { timeline, segmentBytes };
   const checkpoint = formatLsn(bytes.readBigUInt64LE(AT.checkpoint));
   const endLsn = await recordEnd(join(dataDirectory, 'pg_wal'), place, checkpoint);
-  if (endLsn === null) throw new Error(`the WAL at ${checkpoint} cannot be read`);
+  if (endLsn === null) throw new Error(`could not read the WAL record at ${checkpoint}`);
   return {
     systemIdentifier: String(bytes.readBigUInt64LE(AT.systemIdentifier)),
     timeline,

@@ -45,7 +45,11 @@ export class LocalConnection {
     const dueMs = performance.now() + options.timeoutMs;
     const ask = async (): Promise<readonly Row[]> => {
       // Time spent waiting for earlier statements counts toward the timeout.
-      await answerWithin(options.timeoutMs, before, () => new Error('an earlier statement hangs'));
+      await answerWithin(
+        options.timeoutMs,
+        before,
+        () => new Error('timed out waiting for an earlier statement to finish'),
+      );
       // pg supports `query_timeout` per query, but its type definitions omit it.
       const timeout = { query_timeout: Math.max(1, dueMs - performance.now()) };
       const values = [...(options.values ?? [])];

@@ -45,7 +45,7 @@ export async function ensureLogins(
     }
   } catch (error) {
     // Closing the connection rolls back any open transaction.
-    problem ??= `changing a login: ${messageOf(error)}`;
+    problem ??= `could not update a login role: ${messageOf(error)}`;
   } finally {
     connection.close();
   }

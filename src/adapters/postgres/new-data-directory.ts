@@ -36,7 +36,7 @@ export async function initialiseDirectory(options: FillOptions): Promise<void> {
       signal,
     });
   } catch (error) {
-    throw explainFailure(error, { attempted: 'initdb', otherwise: 'InitialiseFailed' });
+    throw explainFailure(error, { attempted: 'initdb failed', otherwise: 'InitialiseFailed' });
   }
 }
 
@@ -77,7 +77,7 @@ export async function cloneDirectory(
     await mapping.settle();
   } catch (error) {
     throw explainFailure(error, {
-      attempted: `cloning from ${from.server} (${from.host}:${from.port})`,
+      attempted: `could not clone from ${from.server} (${from.host}:${from.port})`,
       otherwise: 'CloneFailed',
     });
   }
@@ -89,8 +89,15 @@ export async function majorVersion(binDirectory: string): Promise<number> {
     const output = await runProgram('postgres', ['--version'], { binDirectory });
     const major = /\(PostgreSQL\) (\d+)/.exec(output)?.[1];
     if (major !== undefined) return Number(major);
-    throw new OperatingError('fatal', 'ProgramsMissing', `not a version: ${output}`);
+    throw new OperatingError(
+      'fatal',
+      'ProgramsMissing',
+      `could not parse the PostgreSQL version: ${output}`,
+    );
   } catch (error) {
-    throw explainFailure(error, { attempted: 'postgres --version', otherwise: 'ProgramsMissing' });
+    throw explainFailure(error, {
+      attempted: 'could not run postgres --version',
+      otherwise: 'ProgramsMissing',
+    });
   }
 }

@@ -74,7 +74,7 @@ export async function observeServer(
 ): Promise<RunningReport> {
   const options = { name: 'observe', timeoutMs: TIMEOUT_MS };
   const [row] = await connection.query<ObservedRow>(OBSERVE, options);
-  if (row === undefined) throw new Error('the observation returned no row');
+  if (row === undefined) throw new Error('the server status query returned no rows');
   const both = { systemIdentifier: row.system_identifier, timeline: row.timeline, pendingRestart };
   if (!row.is_standby) {
     const { lsn, standbys, sync_names: syncNames, sync_in_force: isSyncInForce } = row;
@@ -105,11 +105,14 @@ const uncounted = (standby: StreamingStandby): StreamingStandby => ({
 const QUERY_SHOWN_MAX = 80;
 
 function heldBy({ is_paused: isPaused, blocker }: ObservedRow): Pick<StandbyReport, 'heldBy'> {
-  if (isPaused === true) return { heldBy: 'it is paused; select pg_wal_replay_resume() ends that' };
+  if (isPaused === true)
+    return { heldBy: 'replay is paused; to resume it, run: select pg_wal_replay_resume()' };
   if (blocker === null) return {};
   const query = blocker.query.replaceAll(/\s+/g, ' ').slice(0, QUERY_SHOWN_MAX);
-  const words = `process ${blocker.pid} of ${blocker.user} is in the way (${query})`;
-  return { heldBy: `${words}; select pg_terminate_backend(${blocker.pid}) ends it` };
+  const words = `process ${blocker.pid} of user ${blocker.user} is blocking replay (${query})`;
+  return {
+    heldBy: `${words}; to terminate the process, run: select pg_terminate_backend(${blocker.pid})`,
+  };
 }
 
 export async function observeRarely(
@@ -130,7 +133,7 @@ export async function observeRarely(
     values: [provision?.database ?? '', provision?.owner ?? ''],
     timeoutMs: TIMEOUT_MS,
   });
-  if (row === undefined) throw new Error('the observation returned no row');
+  if (row === undefined) throw new Error('the server status query returned no rows');
   const { bavail, bsize } = await statfs(directory);
   return {
     pendingRestart: row.pending_restart,

@@ -107,7 +107,9 @@ async function ensureIn(
     const tables = await ask<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);
     return tables.map(({ name }) => name);
   } catch (error) {
-    all.problems.push(`publications of the database ${database}: ${messageOf(error)}`);
+    all.problems.push(
+      `could not reconcile the publications in database ${database}: ${messageOf(error)}`,
+    );
     return [];
   } finally {
     connection.close();

@@ -30,7 +30,7 @@ export async function askPublisher(
     return JSON.parse(text) as PublisherSeen;
   } catch (error) {
     if (!signal.aborted) throw error;
-    const words = `the publisher has not answered within ${TIMEOUT_MS / 1000} s`;
+    const words = `the query to the publisher timed out after ${TIMEOUT_MS / 1000} s`;
     throw new OperatingError('transient', 'PublisherSilent', words);
   }
 }

@@ -50,7 +50,7 @@ export async function recoverAlone(directory: string, binDirectory: string): Pro
     });
   } catch (error) {
     throw explainFailure(error, {
-      attempted: 'crash recovery before a rewind',
+      attempted: 'could not complete crash recovery before running pg_rewind',
       otherwise: 'RecoveryFailed',
     });
   }
@@ -81,7 +81,7 @@ export async function rewindDirectory(to: Upstream, options: RewindOptions): Pro
     throw new RewindFailed(explained(said, error, to), isHalfDone);
   }
   if (!said.some((line) => NOTHING_TO_DO.test(line))) return;
-  const message = `pg_rewind finds nothing to rewind to ${to.server}, although the WAL differs`;
+  const message = `pg_rewind reported that no rewind is required, although this server's WAL has diverged from ${to.server}`;
   throw new RewindFailed(new OperatingError('refused', 'RewindFailed', message), false);
 }
 
@@ -97,7 +97,7 @@ export function parseRewindProgress(line: string): string | null {
 
 /** Builds an error from only the error, detail and hint lines of pg_rewind's output. */
 function explained(said: readonly string[], error: unknown, to: Upstream): OperatingError {
-  const attempted = `pg_rewind to ${to.server} (${to.host}:${to.port})`;
+  const attempted = `could not run pg_rewind against ${to.server} (${to.host}:${to.port})`;
   const complaints = said.map((line) => COMPLAINT.exec(line)?.[1]).filter((words) => words != null);
   const words = complaints.length === 0 ? messageOf(error) : complaints.join('; ');
   const failure = new OperatingError('transient', 'ProgramFailed', words, error);

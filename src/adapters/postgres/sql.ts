@@ -12,8 +12,8 @@ export const OBSERVE = `
 with role as materialized (
   select
     pg_is_in_recovery() as is_standby,
-    -- A standby that was started again asks for a stream, or waits, only when it has replayed all of its
-    -- own WAL (xlogrecovery.c, WaitForWALToBecomeAvailable). Looked at before the positions are.
+    -- A restarted standby starts streaming, or waits for WAL, only after replaying all local WAL
+    -- (xlogrecovery.c, WaitForWALToBecomeAvailable). Check this before reading the LSNs.
     pg_last_wal_receive_lsn() is not null or exists (
       select from pg_stat_activity
        where backend_type = 'startup'
@@ -27,18 +27,19 @@ select
       (select min_recovery_end_timeline from pg_control_recovery()),
       (select received_tli from pg_stat_get_wal_receiver()))
   else
-    -- The checkpoint's timeline is still the old one right after a promotion.
+    -- Right after a promotion, the last checkpoint is still on the old timeline.
     ('x' || substr(pg_walfile_name(pg_current_wal_flush_lsn()), 1, 8))::bit(32)::int
   end as timeline,
   case when not is_standby then pg_current_wal_flush_lsn()::text end as lsn,
-  -- What was replayed is in this server's WAL too; a restarted receiver starts at its segment.
+  -- A restarted WAL receiver begins at the start of a segment, so it can be behind the replay LSN.
   case when is_standby and has_read_all then
     greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())::text
   end as received_lsn,
   case when is_standby then pg_last_wal_replay_lsn()::text end as replayed_lsn,
   (select latest_end_lsn::text from pg_stat_get_wal_receiver()) as upstream_lsn,
   case when is_standby then pg_get_wal_replay_pause_state() <> 'not paused' end as is_paused,
-  -- Who makes replay wait: by a lock, or as the oldest to need rows that are to go.
+  -- Find the session that blocks replay: a lock holder, or else the oldest transaction with a
+  -- snapshot.
   case when is_standby then (
     select json_build_object('pid', s.pid, 'user', s.usename, 'query', s.query)
       from pg_stat_activity startup, pg_stat_activity s,
@@ -52,12 +53,13 @@ select
        and s.backend_type = 'client backend' and s.pid <> pg_backend_pid()
        and (is_held or s.backend_xmin is not null)
      order by is_held desc, s.xact_start limit 1) end as blocker,
-  -- Each process reloads by itself, walsenders before they hear of their standby again.
+  -- Processes reload the configuration independently, so do not report the value right after a
+  -- reload. WAL senders reload before they process the next message from their standby.
   case when
     clock_timestamp() not between pg_conf_load_time() and pg_conf_load_time() + interval '1 s'
   then current_setting('synchronous_standby_names') end as sync_names,
-  -- The checkpointer tells commits whether to wait at all. While it writes and syncs files it may
-  -- not reload for long; in these two waits it has.
+  -- The checkpointer sets the flag that makes commits wait for standbys. Writing and syncing files
+  -- can delay its reload for a long time, but these two wait events show that it has reloaded.
   exists (
     select from pg_stat_activity
      where backend_type = 'checkpointer'
@@ -83,7 +85,7 @@ const ROWS_KEPT = '5 min';
 
 export const OBSERVE_RARELY = `
 select
-  -- A recovery target means nothing once the server is primary.
+  -- Recovery target settings have no effect once the server is a primary.
   (select coalesce(json_agg(name order by name), '[]') from pg_settings
     where pending_restart and name !~ '^recovery_target') as pending_restart,
   exists (select from pg_database where datname = $1)
@@ -96,9 +98,10 @@ select
        'name', slot_name, 'active', active, 'lost', coalesce(wal_status = 'lost', false),
        'restartLsn', restart_lsn,
        'hasRows', not active and xmin is not null and catalog_xmin is null,
-       -- On a standby nobody streams from it: what it keeps is from when this server was primary, and
-       -- would pass upstream with each feedback. On a primary its standby may be back in a moment, and
-       -- logical slots on that (catalog_xmin) are lost without their rows.
+       -- On a standby, the xmin of an unused slot is left over from when this server was the
+       -- primary, and would be sent upstream with all feedback. On a primary, the standby may
+       -- reconnect soon, and its logical slots (catalog_xmin) would be invalidated if the rows were
+       -- removed.
        'keepsRows', coalesce(not active and wal_status <> 'lost' and case when pg_is_in_recovery()
          then xmin is not null or catalog_xmin is not null
          else xmin is not null and catalog_xmin is null and
@@ -110,7 +113,7 @@ select
        'name', slot_name,
        'failover', coalesce((columns ->> 'failover')::boolean, false),
        'synced', coalesce((columns ->> 'synced')::boolean, false),
-       -- A copy that is not complete yet is temporary.
+       -- A synchronized slot is temporary until its initial synchronization is complete.
        'usable', not temporary and wal_status is distinct from 'lost'
          and columns ->> 'invalidation_reason' is null
          and (columns ->> 'conflicting')::boolean is distinct from true,
@@ -230,7 +233,7 @@ select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLi
   from pg_authid r`;
 export const DATABASES_SEEN = `
 select datname as name, pg_get_userbyid(datdba) as owner, datconnlimit as "connectionLimit",
-       -- Its name has changed with PostgreSQL 17.
+       -- PostgreSQL 17 renamed daticulocale to datlocale.
        coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale', datcollate) as locale,
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each
          where setrole = 0 and setdatabase = d.oid) as settings
@@ -308,8 +311,8 @@ select
  */
 export const DATABASES = `
 select oid::text as folder, datname as name,
-  case when datconnlimit = -2 then 'an interrupted DROP DATABASE has left it'
-       when not datallowconn then 'it allows no connections' end as lacking
+  case when datconnlimit = -2 then 'left invalid by an interrupted DROP DATABASE'
+       when not datallowconn then 'does not allow connections' end as lacking
   from pg_database where datname <> 'template0' order by oid`;
 export const IS_TEMPLATE = `
 select from pg_database where datname = $1 and datistemplate`;

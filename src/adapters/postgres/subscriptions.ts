@@ -218,7 +218,9 @@ async function follow(
   const foreign = foreignProblem({ slot }, seen);
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
-    return { problem: `the Docker secret ${from.passwordSecret} is not in the container yet` };
+    return {
+      problem: `the Docker secret ${from.passwordSecret} is not mounted in the container yet`,
+    };
   }
   const passfile = passfileOf(place, slot);
   const connection = renderPublisher(from, { ...place, passfile, slot });

@@ -72,8 +72,8 @@ function refuseCreate(record: Buffer): void {
   if (!isCreate(record)) return;
   const places = emptied(record).map(({ location }) => location);
   throw new Error(
-    `the record of CREATE TABLESPACE with the directory ${places.join()} lies across two segments: ` +
-      'it cannot be replayed beside the server',
+    `the CREATE TABLESPACE record for ${places.join()} spans two WAL segments, ` +
+      'so it cannot be replayed safely on the same node as the original server',
   );
 }
 
@@ -159,7 +159,7 @@ function emptied(record: Buffer): readonly Tablespace[] {
   if (record[at] === BLOCK.transaction) at += 5;
   if (record[at] === BLOCK.short) at += 2;
   else if (record[at] === BLOCK.long) at += 5;
-  else throw new Error('the record of CREATE TABLESPACE has an unknown layout');
+  else throw new Error('the WAL record for CREATE TABLESPACE has an unrecognized format');
   const oid = String(record.readUInt32LE(at));
   const path = record.subarray(at + 4);
   const location = path.toString('utf8', 0, Math.max(path.indexOf(0), 0));

@@ -231,7 +231,7 @@ async function moveFiles(from: string, to: string): Promise<void> {
       await rename(target, `${target}${SET_ASIDE}`);
     }
     await rename(join(from, name), target).catch((error: unknown) => {
-      const message = `moving the tablespace files ${join(from, name)} to ${to}: ${messageOf(error)}`;
+      const message = `could not move the tablespace files from ${join(from, name)} to ${to}: ${messageOf(error)}`;
       throw new OperatingError('refused', 'TablespaceStuck', message, error);
     });
   }
@@ -261,7 +261,7 @@ export async function refuseForeignTablespaces(
   if (foreign.length === 0) return;
   const places = foreign.map(({ location }) => location).join(', ');
   const message =
-    `${attempted}: the server has a tablespace in ${places}, outside of its data volume. Nothing was ` +
-    `touched. Move what is in it to one below ${join(volume, 'tablespaces')}`;
+    `${attempted}: the server has a tablespace in ${places}, outside its data volume. No changes were made. ` +
+    `Move the contents to a tablespace under ${join(volume, 'tablespaces')}`;
   throw new OperatingError('refused', 'TablespaceOutside', message);
 }

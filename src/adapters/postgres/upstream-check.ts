@@ -283,17 +283,17 @@ async function isStandby(client: Client): Promise<boolean> {
 
 function foreign(upstream: Upstream, found: string): OperatingError {
   const message =
-    `${upstream.server} at ${upstream.host}:${upstream.port} holds another database cluster: its ` +
-    `system identifier is ${found}, expected ${upstream.systemIdentifier}. Nothing was copied`;
+    `${upstream.server} at ${upstream.host}:${upstream.port} belongs to a different database cluster: its ` +
+    `system identifier is ${found}, expected ${upstream.systemIdentifier}. No data was copied`;
   return new OperatingError('refused', 'UpstreamForeign', message);
 }
 
 function notPrimary({ server }: Upstream): OperatingError {
-  const message = `${server} is still a standby itself: waiting until it is promoted`;
+  const message = `${server} is still a standby; waiting for it to be promoted`;
   return new OperatingError('transient', 'UpstreamNotPrimary', message);
 }
 
 function notCheckpointed({ server }: Upstream): OperatingError {
-  const message = `${server} has not completed a checkpoint since it was promoted: waiting for it`;
+  const message = `waiting for ${server} to complete its first checkpoint after promotion`;
   return new OperatingError('transient', 'UpstreamNotCheckpointed', message);
 }

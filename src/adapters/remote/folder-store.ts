@@ -168,7 +168,7 @@ function diagnose(code: string): readonly [reason: string, hint: string] {
   if (['EACCES', 'EPERM'].includes(code)) {
     return ['RemoteDenied', 'Check the permissions of user 999 on the volume'];
   }
-  return ['RemoteFailed', 'Check the mount of the volume'];
+  return ['RemoteFailed', 'Check that the volume is mounted correctly'];
 }
 
 /** The directories between an object and the root, innermost first. */

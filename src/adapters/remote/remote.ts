@@ -103,7 +103,8 @@ export class Remote {
 
   async putPart(base: string, part: Part, bytes: Buffer, signal: AbortSignal): Promise<void> {
     const [key] = this.#keys;
-    if (key === undefined) throw new Error('there is no key');
+    if (key === undefined)
+      throw new Error('could not encrypt the upload: no encryption key is available');
     const name = `${base}/${renderPart(part)}`;
     await this.#store.put(name, seal(key, name, bytes), signal);
   }
@@ -121,7 +122,7 @@ export class Remote {
 export async function openRemote({ spec, secretsDirectory, volume }: RemotePlace): Promise<Remote> {
   const file = join(secretsDirectory, REMOTE_SECRET_FILE);
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    const message = `the secret ${spec.secret} of \`archive.remote\` is not in this container yet: ${messageOf(error)}`;
+    const message = `the Docker secret ${spec.secret} for \`archive.remote\` is not mounted in this container yet: ${messageOf(error)}`;
     throw new OperatingError('transient', 'RemoteSecretMissing', message, error);
   });
   const keys = parseRemoteSecret(text);

@@ -73,7 +73,7 @@ const BY_CODE: Readonly<Record<string, Diagnosis>> = {
     'RemoteDenied',
     'Restore the object from its archival storage class',
   ],
-  RequestTimeTooSkewed: ['refused', 'ClockWrong', 'Set the clock of this node'],
+  RequestTimeTooSkewed: ['refused', 'ClockWrong', 'Correct the system clock on this node'],
   ExpiredToken: EXPIRED,
   TokenRefreshRequired: EXPIRED,
   AuthorizationHeaderMalformed: REGION,

@@ -33,12 +33,12 @@ export function seal(key: Buffer, name: string, content: Buffer): Buffer {
 export function unseal(keys: readonly Buffer[], name: string, bytes: Buffer): Buffer {
   const idAt = MARK.length;
   if (bytes.length < HEAD_BYTES + TAG_BYTES || !bytes.subarray(0, idAt).equals(MARK)) {
-    throw damaged(name, 'it is no part of a copy by pgswarm');
+    throw damaged(name, 'the object does not have a valid pgswarm header');
   }
   const id = bytes.subarray(idAt, idAt + KEY_ID_BYTES);
   const key = keys.find((each) => idOf(each).equals(id));
   if (key === undefined) {
-    const message = `${name} off site is encrypted with the key ${id.toString('hex')}, which the secret of \`archive.remote\` does not have: add a line \`encryption-key = …\` with it`;
+    const message = `could not decrypt off-site object ${name}: it is encrypted with the key ${id.toString('hex')}, which is missing from the \`archive.remote\` secret. Add that key to the secret as an \`encryption-key = …\` line`;
     throw new OperatingError('refused', 'RemoteKeyMissing', message);
   }
   const nonce = bytes.subarray(idAt + KEY_ID_BYTES, HEAD_BYTES);
@@ -49,7 +49,7 @@ export function unseal(keys: readonly Buffer[], name: string, bytes: Buffer): Bu
     const content = decipher.update(bytes.subarray(HEAD_BYTES, -TAG_BYTES));
     return Buffer.concat([content, decipher.final()]);
   } catch (error) {
-    throw damaged(name, 'it is not what was written', error);
+    throw damaged(name, 'the object is corrupt or has been modified', error);
   }
 }
 
@@ -57,6 +57,6 @@ const damaged = (name: string, because: string, error?: unknown): OperatingError
   new OperatingError(
     'refused',
     'RemoteDamaged',
-    `${name} off site cannot be used: ${because}`,
+    `could not use off-site object ${name}: ${because}`,
     error,
   );

@@ -79,7 +79,7 @@ async function createSecret(
 ): Promise<void> {
   // The name contains the value's fingerprint. A mismatch could never be detected after creation.
   if (value === null || name !== secretName(cluster, purpose, markOf(purpose, value))) {
-    const text = `The secret ${name} was decided for another key than the present one.`;
+    const text = `Could not create the secret ${name}: the cluster's key changed after this step was planned.`;
     throw new OperatingError('stale', 'StaleSecret', text);
   }
   const data = Buffer.from(value).toString('base64');
@@ -207,7 +207,7 @@ async function secretId(docker: Docker, name: string): Promise<string> {
   }[];
   const ids = found.filter((each) => each.Spec.Name === name).map((each) => each.ID);
   if (ids.length === 0 && !name.startsWith('pgswarm.')) {
-    const text = `There is no Docker secret ${name} in the Swarm: create it (docker secret create ${name} FILE), or correct the name in the cluster’s file.`;
+    const text = `The Docker secret ${name} does not exist. Create it (docker secret create ${name} FILE), or correct the name in the cluster file.`;
     throw new OperatingError('refused', 'SecretMissing', text);
   }
   return only(`secret ${name}`, ids);

@@ -111,7 +111,14 @@ export class Docker {
         },
         (error, answer) => {
           if (error === null) resolve(answer);
-          else reject(dockerError(error, `Docker's ${method} ${path}`, this.address));
+          else
+            reject(
+              dockerError(
+                error,
+                `Could not complete Docker request ${method} ${path}`,
+                this.address,
+              ),
+            );
         },
       );
     });
@@ -133,12 +140,12 @@ export async function requireManager(docker: Docker): Promise<void> {
   if (info.Swarm?.ControlAvailable === true) return;
   const state = info.Swarm?.LocalNodeState ?? 'inactive';
   if (state === 'active') {
-    const text = `The Docker at ${docker.address} is a worker of its Swarm. Use one of its managers, or run \`docker node promote\` for this node on one of them.`;
+    const text = `The Docker daemon at ${docker.address} is a Swarm worker. Connect to a manager instead, or promote this node by running \`docker node promote\` on a manager.`;
     throw new OperatingError('refused', 'NotManager', text);
   }
   const remedy =
     state === 'locked' ? 'Run `docker swarm unlock`.' : 'Run `docker swarm init` first.';
-  const text = `The Docker at ${docker.address} is not in a Swarm (its state is ${state}). ${remedy}`;
+  const text = `The Docker daemon at ${docker.address} is not an active member of a Swarm (its state is ${state}). ${remedy}`;
   throw new OperatingError('refused', 'SwarmInactive', text);
 }
 
@@ -176,7 +183,7 @@ export function connectionOf({ address, certificates }: DockerEndpoint): Connect
       throw new OperatingError(
         'refused',
         'DockerAddressUnknown',
-        `Docker's address ${address} is none that pgswarm can use. Use unix://, tcp:// or ssh://.`,
+        `The Docker address ${address} has an unsupported scheme. Use unix://, tcp:// or ssh://.`,
       );
   }
 }

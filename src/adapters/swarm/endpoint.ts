@@ -52,7 +52,7 @@ function endpointOfContext(name: string, environment: Environment): DockerEndpoi
   const file = join(contexts, 'meta', id, 'meta.json');
   if (!existsSync(file)) {
     const problem = `The Docker context "${name}" does not exist: ${file} is missing.`;
-    const remedy = 'Choose one of `docker context ls`, or unset DOCKER_CONTEXT.';
+    const remedy = 'Choose a context listed by `docker context ls`, or unset DOCKER_CONTEXT.';
     throw new OperatingError('refused', 'DockerContextMissing', `${problem} ${remedy}`);
   }
   const meta = readJson(file) as { Endpoints?: { docker?: { Host?: string } } };
@@ -67,7 +67,7 @@ function readJson(file: string): unknown {
   try {
     return JSON.parse(readFileSync(file, 'utf8'));
   } catch (error) {
-    const message = `${file} cannot be read as JSON (${messageOf(error)}): correct it.`;
+    const message = `Could not read ${file} as JSON: ${messageOf(error)}. Fix the file and try again.`;
     throw new OperatingError('refused', 'DockerConfigBroken', message, error);
   }
 }
@@ -81,6 +81,6 @@ function defaultSocket(): string {
 function withScheme(address: string): string {
   if (address.includes('://')) return address;
   if (!/^[./~]/.test(address)) return `tcp://${address}`;
-  const message = `Docker's address "${address}" is a path without a scheme: write unix://${address}`;
+  const message = `The Docker address "${address}" has no scheme. For a socket path, use unix://${address}`;
   throw new OperatingError('refused', 'DockerAddressUnknown', message);
 }

@@ -20,19 +20,20 @@ const RULES: readonly ErrorRule[] = [
     kind: 'refused',
     errno: ['EACCES', 'EPERM'],
     remedy:
-      'This user may not use the socket: add it to the group `docker` and log in again, or use sudo.',
+      'You do not have permission to use the Docker socket. Add your user to the `docker` group and log in again, or use sudo.',
   },
   {
     code: 'DockerUnreachable',
     kind: 'transient',
     errno: ['ENOENT', 'ECONNREFUSED'],
-    remedy: 'Is the Docker daemon running, and do DOCKER_HOST or `docker context show` name it?',
+    remedy:
+      'Check that the Docker daemon is running, and that DOCKER_HOST or the current context (`docker context show`) points to it.',
   },
   {
     code: 'DockerUnreachable',
     kind: 'transient',
     errno: ['ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT'],
-    remedy: 'Is the host in DOCKER_HOST right, and can it be reached from here?',
+    remedy: 'Check that the host in DOCKER_HOST is correct and reachable from this machine.',
   },
   {
     code: 'DockerConnectionLost',
@@ -44,28 +45,30 @@ const RULES: readonly ErrorRule[] = [
     code: 'DockerTimeout',
     kind: 'transient',
     errno: ['ABORT_ERR', 'AbortError', 'TimeoutError'],
-    remedy: 'Swarm does not answer for up to 20 s while its managers elect a leader.',
+    remedy: 'Swarm can be unresponsive for up to 20 s while its managers elect a leader.',
   },
   {
     code: 'SwarmInactive',
     kind: 'refused',
     status: 503,
     message: /swarm init|not part of a swarm/i,
-    remedy: 'Run `docker swarm init` first, or use a Docker that is part of a Swarm.',
+    remedy: 'Run `docker swarm init` first, or connect to a Docker daemon that is part of a Swarm.',
   },
   {
     code: 'NotManager',
     kind: 'refused',
     status: 503,
     message: /not a swarm manager/i,
-    remedy: 'Use a manager (`docker node ls` there), or run `docker node promote` for this node.',
+    remedy:
+      'Connect to a Swarm manager (a node where `docker node ls` works), or promote this node with `docker node promote`.',
   },
   { code: 'StaleVersion', kind: 'stale', message: /update out of sequence/, remedy: '' },
   {
     code: 'SwarmWithoutLeader',
     kind: 'transient',
     message: /does not have a leader|no leader|lost leader|context deadline|DeadlineExceeded/i,
-    remedy: 'More than half of the managers must be up; it passes when they are.',
+    remedy:
+      'Swarm requires a quorum. It recovers automatically once more than half of the managers are available.',
   },
   { code: 'AlreadyExists', kind: 'stale', status: 409, remedy: '' },
   { code: 'AlreadyExists', kind: 'stale', message: /AlreadyExists/, remedy: '' },

@@ -103,7 +103,7 @@ export class Images {
     try {
       yield* messagesIn(answer);
     } catch (error) {
-      throw dockerError(error, `Docker's POST ${path}`, this.address);
+      throw dockerError(error, `Could not complete Docker request POST ${path}`, this.address);
     } finally {
       answer.destroy();
     }

@@ -220,7 +220,7 @@ interface DistributionAnswer {
 
 function refuseOther(mtu: number | undefined, present: string): void {
   if (mtu === undefined || String(mtu) === present) return;
-  const text = `The network ${CONTROL_NETWORK} has an MTU of ${present}, and Docker cannot change it. Take the operators and all servers away first, then the network: docker network rm ${CONTROL_NETWORK}`;
+  const text = `The network ${CONTROL_NETWORK} has an MTU of ${present}, and Docker cannot change the MTU of an existing network. Remove the operators and all servers, then run: docker network rm ${CONTROL_NETWORK}`;
   throw new OperatingError('refused', 'NetworkDiffers', text);
 }
 

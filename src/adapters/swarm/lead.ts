@@ -25,7 +25,8 @@ export async function moveLead(docker: Docker, id: string): Promise<void> {
   const isWhole = managers.every(({ ManagerStatus: seen }) => seen?.Reachability === 'reachable');
   const lead = managers.find(({ ManagerStatus: seen }) => seen?.Leader === true);
   if (!isWhole || lead?.ID !== id) {
-    const message = 'moving the lead of the Swarm: its managers have changed, or one is away';
+    const message =
+      'could not transfer the Swarm leadership: the Swarm leader has changed or a manager is unreachable';
     throw new OperatingError('stale', 'ManagersChanged', message);
   }
   await change(docker, lead, 'worker', noteMoving(new Date().toISOString()));

@@ -111,7 +111,7 @@ async function ownService(docker: Docker, containerId: string): Promise<string> 
   };
   const name = container.Config.Labels?.['com.docker.swarm.service.name'];
   if (name !== undefined) return name;
-  const text = `The container ${containerId} belongs to no Swarm service. Run the operator as one: pgswarm install.`;
+  const text = `The container ${containerId} is not part of a Swarm service. Use \`pgswarm install\` to run the operator as a service.`;
   throw new OperatingError('refused', 'NotInService', text);
 }
 
@@ -130,7 +130,7 @@ export async function ensureNextRootKey(docker: Docker): Promise<string> {
   const isOver = next !== null && present?.mark !== next.mark;
   if (next === null || isOver) return await ensureSecret(docker, NEXT_ROOT_KEY_SECRET);
   const text =
-    'The operators are still clearing away after the last change of the root key. Try again in a minute.';
+    'The operators are still cleaning up after the previous root key rotation. Try again in a minute.';
   throw new OperatingError('transient', 'KeyNotSettled', text);
 }
 

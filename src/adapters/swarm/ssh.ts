@@ -33,7 +33,7 @@ export function sshArguments(address: string): readonly string[] {
   if (host === '' || password !== '' || search !== '' || hash !== '') {
     // Do not quote the address, which may contain a password.
     const message =
-      'An address of Docker over SSH is ssh://USER@HOST:PORT and nothing more; a password cannot be in it. Use a key (ssh-add), and `~/.ssh/config` for everything else.';
+      'An SSH address for Docker must have the form ssh://USER@HOST:PORT and cannot contain a password. Authenticate with a key (ssh-add), and put other options in `~/.ssh/config`.';
     throw new OperatingError('refused', 'DockerAddressUnknown', message);
   }
   const socket = ['', '/'].includes(pathname) ? [] : ['--host', quote(`unix://${pathname}`)];
@@ -87,7 +87,10 @@ function dial(address: string, options: readonly string[]): Duplex {
     if (code === 0) connection.push(null);
     else {
       connection.destroy(
-        sshError(address, complaint.trim() || `it ended with ${code ?? 'a signal'}`),
+        sshError(
+          address,
+          complaint.trim() || `ssh exited with ${code === null ? 'a signal' : `status ${code}`}`,
+        ),
       );
     }
   });
@@ -108,33 +111,35 @@ const RULES: readonly SshRule[] = [
   {
     says: /ENOENT/,
     kind: 'refused',
-    remedy: () => 'Install the OpenSSH client, or add its folder to PATH.',
+    remedy: () => 'Install the OpenSSH client, or add its directory to PATH.',
   },
   {
     says: /REMOTE HOST IDENTIFICATION HAS CHANGED/,
     kind: 'refused',
     remedy: () =>
-      'Ask who runs that machine whether its key is new; if so, `ssh-keygen -R HOST` forgets the old one.',
+      "Ask the host's administrator whether the host key has changed. If so, remove the old key with `ssh-keygen -R HOST`.",
   },
   {
     says: /Host key verification failed/,
     kind: 'refused',
-    remedy: (login) => `Connect once with \`${login}\`, compare the key, and accept it.`,
+    remedy: (login) => `Connect once with \`${login}\`, verify the host key, and accept it.`,
   },
   {
     says: /docker(\.exe)?['"]?: (command )?not found|dial-stdio.*(unknown|not a docker command)/i,
     kind: 'refused',
-    remedy: (login) => `Docker 18.09 or later must be there, also for \`${login} docker version\`.`,
+    remedy: (login) =>
+      `Install Docker 18.09 or later on the remote host, and check that \`${login} docker version\` works.`,
   },
   {
     says: /permission denied.*(docker|socket)/i,
     kind: 'refused',
-    remedy: () => 'That user must be in the group `docker` there, and log in again.',
+    remedy: () => 'Add the SSH user to the `docker` group on the remote host, then log in again.',
   },
   {
     says: /Permission denied/,
     kind: 'refused',
-    remedy: (login) => `\`${login}\` must work first: is the key there (\`ssh-add -l\`)?`,
+    remedy: (login) =>
+      `Check that \`${login}\` works and that your key is loaded (\`ssh-add -l\`).`,
   },
 ];
 
@@ -142,8 +147,8 @@ function sshError(address: string, complaint: string): OperatingError {
   const { hostname, username, port } = new URL(address);
   const login = `ssh ${port === '' ? '' : `-p ${port} `}${username === '' ? '' : `${username}@`}${hostname}`;
   const rule = RULES.find(({ says }) => says.test(complaint));
-  const remedy = rule?.remedy(login) ?? `Does \`${login}\` work?`;
+  const remedy = rule?.remedy(login) ?? `Check that \`${login}\` works.`;
   const said = `${complaint}${/[.?!]$/.test(complaint) ? '' : '.'}`;
-  const text = `Docker at ${address} was not reached; ssh says: ${said} ${remedy}`;
+  const text = `Could not connect to Docker at ${address} over SSH: ${said} ${remedy}`;
   return new OperatingError(rule?.kind ?? 'transient', 'DockerUnreachable', text);
 }

@@ -15,7 +15,7 @@ import { hasCode } from './errors';
 /** Swarm accepts labels of 900 kB. No normal record comes close to that size. */
 const PAYLOAD_BYTES_MAX = 800_000;
 /** A config must have data, so use a note for users who inspect it. */
-const DATA = Buffer.from(`A record of pgswarm: see the label ${PAYLOAD_LABEL}.\n`).toString(
+const DATA = Buffer.from(`This pgswarm record is stored in the label ${PAYLOAD_LABEL}.\n`).toString(
   'base64',
 );
 
@@ -89,7 +89,7 @@ export function createStore(docker: Docker): Store {
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
     const config = (await docker.get(`/configs/${id}`)) as ConfigSeen;
     if (config.Spec.Labels?.[PAYLOAD_LABEL] === written[PAYLOAD_LABEL]) return recordOf<T>(config);
-    const text = `The record ${config.Spec.Name} was written again at once by somebody else.`;
+    const text = `The record ${config.Spec.Name} was modified concurrently by another process.`;
     throw new OperatingError('stale', 'StaleVersion', text);
   }
 
@@ -104,7 +104,7 @@ function payloadOf(name: string, value: unknown): Labels {
   const json = JSON.stringify(withVersion(recordToStore(name, value) as object));
   const bytes = Buffer.byteLength(json);
   if (bytes <= PAYLOAD_BYTES_MAX) return { [PAYLOAD_LABEL]: json };
-  const text = `The record ${name} has ${bytes} bytes; Swarm keeps at most ${PAYLOAD_BYTES_MAX}. Make the spec smaller.`;
+  const text = `The record ${name} is ${bytes} bytes long, which exceeds the limit of ${PAYLOAD_BYTES_MAX} bytes for records in Swarm. Reduce the size of the spec.`;
   throw new OperatingError('refused', 'RecordTooLarge', text);
 }
 
@@ -137,7 +137,7 @@ function recordOf<T>(config: ConfigSeen): LabelledRecord<T> {
  * exist.
  */
 function parsePayload(name: string, json: string | undefined): unknown {
-  const record = withoutVersion(parseJson(name, json), `The record ${name} cannot be read`);
+  const record = withoutVersion(parseJson(name, json), `Could not read the record ${name}`);
   return upgradedRecord(name, record);
 }
 
@@ -145,7 +145,7 @@ function parseJson(name: string, json: string | undefined): unknown {
   try {
     return JSON.parse(json ?? '');
   } catch (error) {
-    const text = `The record ${name} has no readable JSON in its label ${PAYLOAD_LABEL}. Somebody has changed it by hand: put it back, or remove it with \`docker config rm ${name}\`.`;
+    const text = `Could not read the record ${name}: the label ${PAYLOAD_LABEL} does not contain valid JSON, probably because it was edited manually. Restore the label, or remove the record with \`docker config rm ${name}\`.`;
     throw new OperatingError('refused', 'RecordBroken', text, error);
   }
 }

@@ -82,18 +82,22 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
     if (state === 'complete') return;
     if (state === 'failed' || state === 'rejected') {
       const detail = task?.Status.Err ?? state;
-      const advice = 'Another container may use them, as of a cluster that began with their data';
+      const advice =
+        'The volumes may be in use by another container, such as a server of a cluster that was created from their data';
       throw failure(
         step,
-        `the job there ended with: ${detail}. ${advice}; else remove them by hand`,
+        `the cleanup job on the server's node failed: ${detail}. ${advice}. If they are unused, remove them manually`,
       );
     }
   }
-  throw failure(step, `the job there is still ${state} after ${JOB_TIMEOUT_MS / 1000} s`);
+  throw failure(
+    step,
+    `the cleanup job on the server's node timed out after ${JOB_TIMEOUT_MS / 1000} s in state ${state}`,
+  );
 }
 
 function failure({ volumes, server }: RemoveVolumes, because: string): OperatingError {
-  const text = `The volumes ${volumes.join(', ')} of ${server} were not removed: ${because}.`;
+  const text = `Could not remove the volumes of ${server} (${volumes.join(', ')}): ${because}.`;
   return new OperatingError('transient', 'VolumesNotRemoved', text);
 }
 

@@ -130,7 +130,7 @@ export class ClusterController implements ClusterLoop {
     const onSeen = (seen: Observation['swarm'] & object): void =>
       this.#memory.note({ kind: 'swarm', seen });
     const onFailure = (message: string): void =>
-      void this.#ports.log.warn('could not read the state of Swarm', { cluster, message });
+      void this.#ports.log.warn('Could not read the state of Swarm', { cluster, message });
     this.#swarm = new SwarmView({ cluster, swarm, clock, onSeen, onFailure, onLate: lookAgain });
     this.#suspicion = new Suspicion({
       clock,
@@ -316,7 +316,7 @@ export class ClusterController implements ClusterLoop {
     if (decision.rule !== this.#decision?.rule || decision.because !== this.#decision.because) {
       const { rule, because } = decision;
       const level = decision.steps.length > 0 || rule === 'steady' ? 'info' : 'debug';
-      this.#ports.log.log(level, 'decided', { cluster: this.cluster, rule, because });
+      this.#ports.log.log(level, 'Made a decision', { cluster: this.cluster, rule, because });
       this.#ports.meter?.decided(rule);
     }
     const isRepeated = decision.rule === this.#decision?.rule;
@@ -337,7 +337,7 @@ export class ClusterController implements ClusterLoop {
       await this.#applyStep(step);
       const durationMs = Math.round(clock.monotonicMs() - startedMs);
       const fields = { cluster: this.cluster, rule: this.#decision?.rule, durationMs };
-      log.info('step done', { ...fields, step: describe(step) });
+      log.info('Step completed', { ...fields, step: describe(step) });
     }
     this.#fail(null);
     const durationMs = Math.round(clock.monotonicMs() - beganMs);
@@ -355,10 +355,10 @@ export class ClusterController implements ClusterLoop {
       this.#swarm.stale();
     }
     if (kind === 'stale' && inARow < STALE_IN_A_ROW_MAX) {
-      this.#ports.log.debug('the world has moved; looking again', fields);
+      this.#ports.log.debug('The cluster state changed concurrently; retrying', fields);
     } else {
       this.#fail(messageOf(error));
-      this.#ports.log.warn('a step failed', { ...fields, message: messageOf(error) });
+      this.#ports.log.warn('Step failed', { ...fields, message: messageOf(error) });
     }
     return kind;
   }
@@ -420,7 +420,10 @@ export class ClusterController implements ClusterLoop {
   #suspect(server: string): void {
     if (server !== this.#records.state?.primary) return;
     const fields = { cluster: this.cluster, server };
-    this.#ports.log.info('the primary has hung up; asking Swarm what became of it', fields);
+    this.#ports.log.info(
+      'The primary disconnected; checking the state of its container in Swarm',
+      fields,
+    );
     this.#suspicion.begin(server);
   }
 
@@ -431,7 +434,7 @@ export class ClusterController implements ClusterLoop {
   #assertLeading(state: ClusterState | null = this.#records.state): void {
     const epoch = state?.leaderEpoch ?? this.#reign.epoch;
     if (this.#ports.isLeading() && epoch <= this.#reign.epoch) return;
-    throw new OperatingError('refused', 'NotLeading', 'this operator does not lead any more');
+    throw new OperatingError('refused', 'NotLeading', 'this operator is no longer the leader');
   }
 
   /** True at the start of a switchover or failover phase in which no server accepts writes. */

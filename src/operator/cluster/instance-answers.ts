@@ -118,7 +118,7 @@ export class InstanceAnswers {
     const { server } = report;
     const { memory, cluster, log } = this.#ports;
     memory.note({ kind: 'report-refused', report });
-    const text = `The report of ${server} cannot be used (${trouble}): it is of a version that this operator does not understand. Bring both to the same one.`;
+    const text = `Could not process the report from ${server} (${trouble}): the server runs a pgswarm version that this operator does not support. Upgrade the operator and the server to the same version.`;
     log.error(text, { cluster, server });
     throw new OperatingError('refused', 'ReportNotUnderstood', text);
   }

@@ -127,6 +127,6 @@ export class ClusterRecords {
 
 const answered = async <T>(answer: Promise<T>): Promise<T> =>
   await answerWithin(CALL_MAX_MS, answer, () => {
-    const message = `Swarm's store has not answered for ${CALL_MAX_MS / 1000} s`;
+    const message = `the request to the Swarm store timed out after ${CALL_MAX_MS / 1000} s`;
     return new OperatingError('transient', 'StoreTimeout', message);
   });

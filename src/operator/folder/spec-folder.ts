@@ -74,7 +74,7 @@ export class SpecFolder {
         if ((await this.#lookAt(join(this.#folder, name))) === 'moving') isMoving = true;
       }
     } catch (error) {
-      this.#ports.log.warn('the watched folder cannot be read', {
+      this.#ports.log.warn('Could not read the watched folder', {
         folder: this.#folder,
         message: messageOf(error),
       });

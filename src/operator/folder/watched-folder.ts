@@ -45,10 +45,18 @@ export function watchFolder(
         now,
       });
       operator.refuseSpec(spec.cluster, null, 'folder');
-      log.info('watched file applied', { path, cluster: spec.cluster, outcome, generation });
+      log.info('Applied a watched cluster file', {
+        path,
+        cluster: spec.cluster,
+        outcome,
+        generation,
+      });
     },
     refuse: (path, document, message) => {
-      log.warn('watched file refused; the last good spec stays in force', { path, message });
+      log.warn('Rejected a watched cluster file; the last valid spec remains in effect', {
+        path,
+        message,
+      });
       operator.refuseSpec(nameOf(document), `${path}: ${message}`, 'folder');
     },
   });

@@ -46,7 +46,7 @@ export async function adoptAll(
       if (error instanceof OperatingError && error.code === 'GitOutrun') {
         return { isMoved: true, troubles };
       }
-      const message = `${file.path} could not be changed to primary: ${adoption.to} (failback: adopt): ${messageOf(error)}`;
+      const message = `could not set \`primary: ${adoption.to}\` in ${file.path} (failback: adopt): ${messageOf(error)}`;
       const reason = error instanceof OperatingError ? error.code : 'AdoptionFailed';
       await ports.note(cluster, 'git-adopt', message);
       troubles.set(cluster, { reason, message });
@@ -66,12 +66,16 @@ async function adopt(
 ): Promise<void> {
   const edited = editPrimary(file.text, from, to);
   if (edited.kind === 'refused') {
-    const text = `${edited.because}; write it there yourself`;
+    const text = `${edited.because}; edit the file manually`;
     throw new OperatingError('refused', 'AdoptionRefused', text);
   }
   const pushed = await repository.replace(
     { head, entry: file, text: edited.text, message },
     signal,
   );
-  await note(cluster, 'git-adopt', `${describeCommit(pushed)} declares ${to} in ${file.path}`);
+  await note(
+    cluster,
+    'git-adopt',
+    `${describeCommit(pushed)} declares ${to} as the primary in ${file.path}`,
+  );
 }

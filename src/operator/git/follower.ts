@@ -98,7 +98,7 @@ export class GitFollower {
       signal.throwIfAborted();
       seen(round, adopted);
       this.#tell(round);
-      if (this.#trouble !== null) log.info('the Git repository is followed again');
+      if (this.#trouble !== null) log.info('Resumed syncing with the Git repository');
       this.#trouble = null;
       return adopted.isMoved ? 'moved' : 'done';
     } catch (error) {
@@ -108,7 +108,10 @@ export class GitFollower {
       const message = messageOf(error);
       const reason = error instanceof OperatingError ? error.code : 'GitFailed';
       if (message !== this.#trouble) {
-        log.warn('the Git repository cannot be followed; the clusters go on', { reason, message });
+        log.warn('Could not sync with the Git repository; running clusters are not affected', {
+          reason,
+          message,
+        });
       }
       this.#trouble = message;
       troubled({ reason, message });
@@ -127,7 +130,7 @@ export class GitFollower {
     for (const { cluster, path, outcome, generation, message } of fates.filter(isNews)) {
       const fields = { cluster, path, commit: shortId(commit.id), author: commit.author };
       const level = outcome === 'applied' ? 'info' : 'warn';
-      this.#ports.log.log(level, `a file from Git was ${outcome}`, {
+      this.#ports.log.log(level, `A cluster file from Git was ${outcome}`, {
         ...fields,
         generation,
         reason: message,

@@ -188,7 +188,7 @@ const fate = (
 
 /** Rejects an invalid cluster file that cannot be attributed to any cluster. */
 function stray({ path, findings, document }: ReadFile): Fate {
-  const unnamed = errorAt(`${path}: metadata.name`, 'the cluster has no name', 'give it one');
+  const unnamed = errorAt(`${path}: metadata.name`, 'the cluster has no name', 'set metadata.name');
   const found = findings.length > 0 || clusterOf(document) !== null ? findings : [unnamed];
   const message = formatFindings(found);
   const trouble = { reason: 'FileRefused', message };

@@ -53,7 +53,7 @@ export function followGit(parsed: Parsed, surroundings: SourceSurroundings): Git
 
 const idle = {
   pollMs: 30_000,
-  adopt: () => Promise.reject(new Error('nothing is followed')),
+  adopt: () => Promise.reject(new Error('the Git settings are invalid')),
   seen: () => undefined,
   report: () => undefined,
 };
@@ -119,7 +119,7 @@ async function markDeleted(
   if (record === null || record.value.deletion !== null) return;
   const { spec, followed: present } = record.value;
   if (spec.deletionPolicy !== 'delete' || !isDeepStrictEqual(present ?? null, followed)) {
-    const message = `${cluster} was changed meanwhile; it is looked at again`;
+    const message = `the cluster ${cluster} was modified concurrently; retrying`;
     throw new OperatingError('stale', 'DeletionOutrun', message);
   }
   await store.update(record, { ...record.value, deletion: { removeVolumes: false } });
@@ -162,7 +162,7 @@ async function report(
     await postVerdict(statusUrl, statusHeaderFile, verdict);
   } catch (error) {
     const fields = { commit: shortId(commit.id), message: messageOf(error) };
-    log.warn('nobody could be told what became of a commit', fields);
+    log.warn('Could not post the commit status', fields);
   }
 }
 
@@ -174,7 +174,7 @@ function summaryOf(fates: readonly Fate[]): Pick<Verdict, 'state' | 'description
   const [held] = of('held');
   if (held !== undefined) return { state: 'pending', ...line(held.message ?? '') };
   const applied = of('applied').map(({ cluster }) => cluster);
-  const text = applied.length === 0 ? 'in force' : `applied: ${applied.join(', ')}`;
+  const text = applied.length === 0 ? 'up to date' : `applied: ${applied.join(', ')}`;
   return { state: 'success', ...line(text) };
 }
 

@@ -15,11 +15,11 @@ export function serveWebhook(git: Parsed, ports: LocalPorts): () => void {
   const server = createWebhookServer({
     secret: () => readSecret(secretFile),
     pushed: () => askLeader(ports)(PUSHED),
-    refused: (because, from) => log.warn('a webhook was refused', { because, from }),
+    refused: (because, from) => log.warn('Rejected a webhook request', { because, from }),
     log,
   });
   server.on('error', (error) => {
-    log.error('webhooks cannot be listened for', { port, message: messageOf(error) });
+    log.error('Could not listen for webhooks', { port, message: messageOf(error) });
   });
   server.listen(port);
   return () => {
