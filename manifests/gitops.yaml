@@ -1,8 +1,8 @@
-# The operator follows a Git repository; deployed together with it:
+# Makes the operator sync cluster files from a Git repository. Deploy it with the main stack file:
 #
 #   docker stack deploy -c manifests/pgswarm.yaml -c manifests/gitops.yaml pgswarm
 #
-# Make the secrets first, and leave out what you do not need; docs/manual/gitops.md explains each.
+# Create the secrets first, and remove any settings that you do not need. See docs/manual/gitops.md.
 
 version: '3.8'
 
@@ -14,15 +14,15 @@ services:
       PGSWARM_GIT_PATH: clusters
       PGSWARM_GIT_POLL: 30s
       PGSWARM_GIT_TOKEN_FILE: /run/secrets/pgswarm-git-token
-      # Over SSH, instead of the token:
+      # To use SSH instead of a token:
       # PGSWARM_GIT_SSH_KEY_FILE: /run/secrets/pgswarm-git-key
       # PGSWARM_GIT_KNOWN_HOSTS_FILE: /run/secrets/pgswarm-git-known-hosts
       PGSWARM_GIT_WEBHOOK_SECRET_FILE: /run/secrets/pgswarm-git-webhook
-      # Where the fate of each commit is posted:
+      # To post a status for each commit:
       # PGSWARM_GIT_STATUS_URL: https://api.github.com/repos/team/fleet/statuses/{commit}
       # PGSWARM_GIT_STATUS_HEADER_FILE: /run/secrets/pgswarm-git-status
     ports:
-      # Webhooks, on every manager: whichever of them is told, the leader looks.
+      # Every manager accepts webhooks and forwards them to the leading operator.
       - target: 7703
         published: 7703
         protocol: tcp

@@ -1,21 +1,22 @@
-# The web page, on port 7780 of every manager; deployed together with the operator:
+# Serves the web page on port 7780 of every manager. Deploy it with the main stack file:
 #
 #   docker stack deploy -c manifests/pgswarm.yaml -c manifests/page.yaml pgswarm
 #
-# and opened with the link that `pgswarm page` prints. It is for looking only, and it is not
-# encrypted: across a network that is not yours, put a proxy with TLS in front of it, or a tunnel.
+# Then open the link printed by `pgswarm page`. The page is read-only and unencrypted. On an
+# untrusted network, access it through a TLS proxy or a tunnel.
 
 version: '3.8'
 
 services:
   operator:
     environment:
-      # In the container; for another port outside change `published`, and the link's port by hand.
+      # The port inside the container. To use a different external port, change `published` below
+      # and edit the port in the link.
       PGSWARM_PAGE_PORT: '7780'
-      # Another text makes another token: every link and every login from before is void.
+      # Changing the salt changes the token, which invalidates all existing links and sessions.
       PGSWARM_PAGE_SALT: ''
     ports:
-      # On the node itself: the operators have no virtual address that could be published.
+      # The port is published in host mode because the operator service has no virtual IP address.
       - target: 7780
         published: 7780
         protocol: tcp

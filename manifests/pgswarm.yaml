@@ -1,31 +1,31 @@
-# The operator, on every manager of the Swarm; one of them leads. `pgswarm install` makes the same, and
-# remembers what was chosen. By hand, nothing has to be prepared either:
+# Runs an operator on every Swarm manager; one of them is elected leader. `pgswarm install` creates
+# the same service and remembers your options. To deploy it manually, just run:
 #
 #   docker stack deploy -c manifests/pgswarm.yaml pgswarm
 #
-# The name of the stack must be `pgswarm`: instances find the operator as `tasks.pgswarm_operator`
-# on the network `pgswarm_control`. On its first start the leader makes the secret
-# `pgswarm.root-key`, from which all keys and passwords are derived, and adds it to this service;
-# the operators restart once. Deploying again does the same and is harmless.
-# Never remove that secret: with it go the keys of all clusters.
+# The stack must be named `pgswarm`, because servers find the operators at `tasks.pgswarm_operator`
+# on the `pgswarm_control` network. On first start, the leader creates the secret `pgswarm.root-key`
+# and adds it to this service, which restarts the operators once. Redeploying the stack is safe and
+# causes the same restart. Never remove that secret: the keys and passwords of all clusters are
+# derived from it.
 
-# Docker before 25 needs it; later ones do not look at it.
+# Docker versions before 25 require this field. Later versions ignore it.
 version: '3.8'
 
 services:
   operator:
     image: ${PGSWARM_IMAGE:-pgswarm:dev}
     command: [operator]
-    # Docker's socket belongs to root, and its group has another number on every machine.
+    # The Docker socket is owned by root, and its group ID varies between machines.
     user: root
     environment:
       PGSWARM_NODE: '{{.Node.Hostname}}'
       PGSWARM_LOG_LEVEL: ${PGSWARM_LOG_LEVEL:-info}
-      # Port of the metrics on the network `control`; `off` for none.
+      # The metrics port on the `control` network. Set it to `off` to disable metrics.
       PGSWARM_METRICS_PORT: ${PGSWARM_METRICS_PORT:-7701}
-      # What has been decided, for longer than Swarm's store keeps it: pgswarm events --since.
+      # Keeps the history for `pgswarm events --since` for longer than the Swarm store does.
       PGSWARM_HISTORY: /var/lib/pgswarm/history
-      # A folder with cluster files that is applied whenever a file changes; see `volumes`.
+      # Cluster files in this directory are applied whenever they change. Mount it under `volumes`.
       # PGSWARM_WATCH: /etc/pgswarm/clusters
     volumes:
       - type: bind
@@ -36,25 +36,25 @@ services:
       - type: volume
         source: history
         target: /var/lib/pgswarm/history
-      # The same files must be on every manager, or the followers have nothing to take over with.
+      # Every manager needs the same files, because any operator can become the leader.
       # - type: bind
       #   source: /etc/pgswarm/clusters
       #   target: /etc/pgswarm/clusters
       #   read_only: true
-    # Logins for private registries, for the images of the servers; see `secrets`.
+    # Credentials for pulling server images from private registries. See `secrets` below.
     # secrets: [pgswarm.registry]
     networks: [control]
     stop_grace_period: 15s
     deploy:
       mode: global
-      # Instances talk to each operator by its own address; a virtual IP would hide the leader.
+      # Servers contact each operator directly, because a virtual IP would hide the leader.
       endpoint_mode: dnsrr
       placement:
         constraints: [node.role == manager]
       update_config:
         parallelism: 1
         order: stop-first
-        # Where a new operator does not start, Swarm goes back to those from before.
+        # If an updated operator fails to start, Swarm rolls the service back.
         failure_action: rollback
       restart_policy:
         condition: any
@@ -78,16 +78,17 @@ networks:
   control:
     name: pgswarm_control
     driver: overlay
-    # For the CLI in a container of its own.
+    # Allows the CLI to connect from a standalone container.
     attachable: true
     driver_opts:
-      # Largest packet that the network between the machines carries: less than 1500 in VPNs and several
-      # clouds, where servers would be silent without it. It counts when this network is made; the
-      # clusters' own have `spec.network.mtu`.
+      # The MTU of the network between the nodes. VPNs and some clouds need less than 1500;
+      # otherwise servers become unreachable. The value applies only when this network is created.
+      # For a cluster's own network, set `spec.network.mtu`.
       com.docker.network.driver.mtu: ${PGSWARM_MTU:-1500}
-    # Docker gives it 254 addresses. Each server takes one, each operator, and each node that has any of
-    # them: enough for some 200 servers. For more, name a larger range that nothing else uses, before the
-    # first `docker stack deploy`: it cannot be changed while anything uses it.
+    # The default subnet has 254 addresses, enough for about 200 servers. Each server, each
+    # operator, and each node that runs either of them uses one address. For more servers, specify a
+    # larger unused range before the first `docker stack deploy`. The subnet cannot be changed while
+    # in use.
     # ipam:
     #   config:
     #     - subnet: 10.1.0.0/20

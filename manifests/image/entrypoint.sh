@@ -1,23 +1,23 @@
 #!/bin/bash
-# Starts pgswarm. Before an instance manager starts, it takes the exclusive lock on the data volume.
+# Starts pgswarm. For an instance manager, this script first locks the data volume exclusively.
 #
-# Swarm can start a replacement while the old container still runs on the same volume, and
-# PostgreSQL's own interlock does not see across containers. The lock is held through an open file
-# that this shell hands on by exec: it lives exactly as long as the instance manager and every
-# process below it, and the kernel lets go of it when the last of them is gone.
+# Swarm can start a replacement container while the old container is still using the same volume,
+# and PostgreSQL's own interlock does not work across containers. The lock is held on a file
+# descriptor that the instance manager and all its descendants inherit. The kernel releases the lock
+# when the last of these processes exits.
 set -eu
 
 data=${PGSWARM_DATA_DIR:-/var/lib/pgswarm/data}
 lock=$data/.lock
 
-# One JSON line on standard output, in the shape of the program's own log.
+# Writes one JSON line to standard output, in pgswarm's log format.
 log() {
   printf '{"level":"%s","message":"%s","path":"%s","timestamp":"%s"}\n' \
     "$1" "$2" "$lock" "$(date -u +%Y-%m-%dT%H:%M:%S.000Z)"
 }
 
-# The instance manager starts without the lock only to report why; it must refuse to start
-# PostgreSQL while PGSWARM_VOLUME_PROBLEM is set.
+# If the volume is unusable, the instance manager starts without the lock so that it can report the
+# problem. It must not start PostgreSQL while PGSWARM_VOLUME_PROBLEM is set.
 report() {
   PGSWARM_VOLUME_PROBLEM=$1
   export PGSWARM_VOLUME_PROBLEM
@@ -30,7 +30,7 @@ if [ "${1:-}" = instance ]; then
   # Each file operation on a hung volume occupies one of Node's I/O threads. With the default of
   # four, a hung archive volume would also block the workers that use other volumes.
   export UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE:-32}
-  # On shared storage each server has a folder of its own.
+  # On shared storage, each server has its own directory.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
   if [ ! -d "$data" ]; then
     report "No data volume is mounted at $data. Mount a volume at that path."
@@ -38,8 +38,8 @@ if [ "${1:-}" = instance ]; then
     owner=$(stat -c '%U (%u:%g), mode %a' "$data" 2> /dev/null || echo unknown)
     report "$data is not writable by user $(id -un) ($(id -u):$(id -g)): its owner is $owner. Run chown -R $(id -u):$(id -g) on the volume, or use a new volume."
   else
-    # A number far above the first free ones: Node marks the low descriptors that it inherits as
-    # not to be inherited, and the children of the instance manager must hold the lock too.
+    # Use a high descriptor number. Node sets close-on-exec on the low descriptors that it inherits,
+    # but the children of the instance manager must hold the lock too.
     exec 200>> "$lock"
     if ! flock --exclusive --nonblock 200; then
       log warn "The data volume is locked by another container; waiting for the lock"
@@ -51,5 +51,5 @@ if [ "${1:-}" = instance ]; then
   fi
 fi
 
-# Nothing below it can get rights that it has not: no program of the image, whoever has put it there.
+# Prevent child processes from gaining privileges, even if the image contains setuid programs.
 exec setpriv --no-new-privs pgswarm "$@"

@@ -1,8 +1,8 @@
-# What an image with PostgreSQL lacks for pgswarm: Node and a few tools. For those with Debian's or Ubuntu's
-# packages of PostgreSQL in them, such as postgres, pgvector, PostGIS and TimescaleDB HA. program.Dockerfile
-# follows.
+# Adds Node and the tools that pgswarm needs to an existing PostgreSQL image. The base image must
+# use Debian or Ubuntu packages of PostgreSQL, as postgres, pgvector, PostGIS and TimescaleDB HA do.
+# program.Dockerfile is appended to this file.
 ARG BASE
-# The Node of older releases of Debian and Ubuntu is too old. This one needs no more than their C library.
+# Older Debian and Ubuntu releases ship an outdated Node. This build needs only their C library.
 FROM node:22-slim AS node
 
 FROM ${BASE}
@@ -14,11 +14,12 @@ ENV PG_MAJOR=${PG_MAJOR}
 RUN { command -v apt-get && [ -x /usr/lib/postgresql/${PG_MAJOR}/bin/postgres ]; } > /dev/null \
  || { echo "This image has no PostgreSQL ${PG_MAJOR} from Debian's or Ubuntu's packages: choose one that is not made for Alpine."; exit 1; }
 
-# The volumes belong to this user in every image.
+# The postgres user owns the volumes, so it must have the same IDs in every image.
 RUN [ "$(id -u postgres):$(id -g postgres)" = 999:999 ] \
  || { groupmod --gid 999 postgres && usermod --uid 999 --gid 999 postgres; }
 
-# A source of packages that is gone, as that of an old PostgreSQL, is none of those that are needed here.
+# Ignore unavailable package repositories, such as that of an old PostgreSQL version. The packages
+# installed here do not come from them.
 RUN export DEBIAN_FRONTEND=noninteractive \
  && { apt-get update || true; } \
  && apt-get install -y --no-install-recommends \
@@ -29,7 +30,7 @@ RUN export DEBIAN_FRONTEND=noninteractive \
 COPY --from=node /usr/local/bin/node /usr/local/bin/node
 RUN node --version
 
-# pgswarm stops PostgreSQL by itself, and watches it.
+# The instance manager handles the shutdown and health monitoring of PostgreSQL.
 STOPSIGNAL SIGTERM
 HEALTHCHECK NONE
 

@@ -1,22 +1,23 @@
-# PostgreSQL, Node and the tools that pgswarm needs, on Debian. program.Dockerfile follows.
+# Installs PostgreSQL, Node and the tools that pgswarm needs on Debian. program.Dockerfile is
+# appended to this file.
 ARG BASE=debian:trixie-slim
 FROM ${BASE}
 
 ARG PG_MAJOR=17
 ENV PG_MAJOR=${PG_MAJOR}
 
-# The user comes before the packages, so that its ids are the same in every release: the volumes
-# outlive the image.
+# Create the user before installing packages, so that its IDs are the same in every release. They
+# must not change, because volumes outlive the image.
 RUN groupadd --system --gid 999 postgres \
  && useradd --system --uid 999 --gid postgres --home-dir /var/lib/postgresql --shell /bin/bash postgres
 
-# Left out, in this image and in images made from it:
-# - LLVM and what needs it (170 MB): PostgreSQL runs without its just-in-time compiler, as with
-#   `jit = off`; a session that would use it finds no provider and goes on.
-# - Documentation and translated messages: logs are read in English, by people and by programs.
-# Kept: Perl and the sources of locales, so that an image made from this one can install
-# extensions and add locales. Collations: C.UTF-8, ICU, and the en_US.UTF-8 of adopted databases.
-# Debian has one version of PostgreSQL in each release; the others are in PostgreSQL's own repository.
+# The following files are excluded from this image and from derived images:
+# - LLVM and the files that depend on it (170 MB). PostgreSQL finds no JIT provider and runs queries
+#   without JIT compilation, as with `jit = off`.
+# - Documentation and translations, because users and programs expect the logs in English.
+# Perl and the locale sources are kept so that derived images can add extensions and locales. The
+# available collations are C.UTF-8, ICU, and en_US.UTF-8 for adopted databases.
+# Each Debian release ships one PostgreSQL version. Other versions come from the PGDG repository.
 RUN export DEBIAN_FRONTEND=noninteractive \
  && mkdir -p /etc/postgresql-common /etc/dpkg/dpkg.cfg.d \
  && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.conf \

@@ -1,5 +1,5 @@
-# pgswarm itself, for the operator, the instances and the CLI. What is above has PostgreSQL, Node and the user
-# postgres; the build context has all that is copied here (`pgswarm image build` prepares it).
+# Installs pgswarm for the operator, the instance managers and the CLI. The preceding instructions
+# provide PostgreSQL, Node and the postgres user. `pgswarm image build` prepares the build context.
 RUN install -d -m 0700 -o postgres -g postgres \
       /var/lib/pgswarm /var/lib/pgswarm/data /var/lib/pgswarm/archive /run/pgswarm
 
@@ -7,11 +7,11 @@ ENV PATH=/usr/lib/postgresql/${PG_MAJOR}/bin:/usr/local/bin:/usr/bin:/bin \
     LANG=C.UTF-8 \
     NODE_ENV=production
 
-# What changes least comes first: after a change of the program only the last layers are built anew.
+# Files that rarely change are copied first, so that a code change rebuilds only the last layers.
 COPY entrypoint.sh /usr/local/bin/pgswarm-entrypoint
 COPY wal-command.sh /usr/local/bin/pgswarm-wal
-# A small young generation and few malloc arenas: the programs live long and hold little, and their
-# memory is PostgreSQL's.
+# Limit V8's young generation and the number of malloc arenas. These processes are long-lived, hold
+# little data, and share their memory budget with PostgreSQL.
 RUN printf '#!/bin/sh\nMALLOC_ARENA_MAX=2 exec node --max-semi-space-size=1 --always-sparkplug /opt/pgswarm/dist/main.js "$@"\n' \
       > /usr/local/bin/pgswarm \
  && chmod 0755 /usr/local/bin/pgswarm /usr/local/bin/pgswarm-entrypoint /usr/local/bin/pgswarm-wal

@@ -1,13 +1,13 @@
 #!/bin/sh
 # wal-command.sh SOCKET archive|restore|recover NAME PATH
 #
-# PostgreSQL's archive_command and restore_command: asks the instance manager, and waits for its
-# answer, a line `<exit status> <words>`. `recover` is `restore` for a recovery that ends where the
-# WAL ends: there an answer that is missing must not be taken for the end, and a status above 125
-# breaks the recovery off.
+# Implements PostgreSQL's archive_command and restore_command. Sends the request to the instance
+# manager and waits for a response line of the form `<exit status> <message>`. `recover` is like
+# `restore`, but for a recovery that stops at the end of the WAL. A missing response must not be
+# mistaken for the end of the WAL, so it results in a status above 125, which aborts recovery.
 socket=$1 verb=$2 name=$3 path=$4
 
-# Longer than the slowest disk takes. PostgreSQL asks again.
+# The timeout in seconds allows for very slow disks. PostgreSQL retries after a failure.
 patience=60
 
 case $path in
@@ -15,7 +15,7 @@ case $path in
   *) path=$PWD/$path ;;
 esac
 
-# shut-none: the instance manager sees the connection end when this script does, and not before.
+# With shut-none, the connection to the instance manager stays open until this script exits.
 answer=$(socat -t "$patience" - "UNIX-CONNECT:$socket,shut-none" 2>&1 << END
 $verb $name $path
 END

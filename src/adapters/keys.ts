@@ -109,8 +109,8 @@ export function fingerprints(
 }
 
 /**
- * Serializes the next set of secrets into one file for the servers. The rest can be derived from
- * it.
+ * Serializes the next set of secrets into one file for the servers. The endpoint key is omitted
+ * because it can be derived from the control key.
  */
 export const nextSecretText = ({ control, replication, owner }: ClusterSecrets): string =>
   JSON.stringify({ control, replication, owner });
@@ -119,7 +119,7 @@ export const nextSecretText = ({ control, replication, owner }: ClusterSecrets):
 export const markOf = (purpose: SecretPurpose, text: string): string =>
   fingerprint(purpose === 'next' ? (JSON.parse(text) as ClusterSecrets).control : text);
 
-/** null when Swarm has not mounted the root key (yet). */
+/** Returns the root key, or null if Swarm has not mounted it yet. */
 export function readRootKey(file: string = ROOT_KEY_FILE): Buffer | null {
   let text: string;
   try {

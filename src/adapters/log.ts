@@ -18,7 +18,7 @@ const readable = format.printf(({ level, message, timestamp, ...fields }) => {
   return [timestamp, level.padEnd(5), message, ...rest].join(' ');
 });
 
-/** A log whose every line carries `fields`, e.g. `{ component: 'operator', node: 'n1' }`. */
+/** Creates a logger that adds `fields`, such as the component and node, to every line. */
 export function createLog(fields: Readonly<Record<string, string>>): Log {
   return createLogger({
     level: process.env['PGSWARM_LOG_LEVEL'] ?? 'info',

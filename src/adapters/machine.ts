@@ -29,7 +29,7 @@ function interfaceWith(address: string): string | null {
   return found?.[0] ?? null;
 }
 
-/** Linux: `Documentation/ABI/testing/sysfs-class-net`. */
+/** Reads an interface's MTU from sysfs (Linux: `Documentation/ABI/testing/sysfs-class-net`). */
 async function linkOf(name: string): Promise<MachineExamined['link']> {
   try {
     const mtu = Number(await readFile(`/sys/class/net/${name}/mtu`, 'utf8'));

@@ -13,7 +13,7 @@ import { registryOf } from '../core/swarm/image-name';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Docker API, `AuthConfig`. */
+/** Corresponds to `AuthConfig` in the Docker API. */
 export interface Credentials {
   readonly username?: string;
   readonly password?: string;

@@ -45,7 +45,7 @@ export function startLimit(
   return { signal: AbortSignal.any([...signals, limit.signal]), timer };
 }
 
-/** Returns the result of `answer`, or rejects with the error from `late` on timeout. */
+/** Waits for a promise. On timeout, rejects with the error that the callback returns. */
 export async function answerWithin<T>(
   milliseconds: number,
   answer: Promise<T>,

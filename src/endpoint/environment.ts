@@ -21,7 +21,7 @@ export interface EndpointEnvironment {
   readonly secretsDirectory: string;
 }
 
-/** Throws `EnvironmentIncomplete` naming the variable. */
+/** Throws `EnvironmentIncomplete` if a required variable is not set. */
 export function parseEnvironment(variables: NodeJS.ProcessEnv): EndpointEnvironment {
   const text = (name: string, fallback?: string): string => {
     const value = variables[name] ?? fallback;

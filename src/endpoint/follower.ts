@@ -36,7 +36,7 @@ export class Follower {
   #address: string | null = null;
   /** The `isHeld` value sent in the pending request. */
   #toldToHaveLeft = false;
-  /** Wakes `#untilLeft`. */
+  /** Ends the wait for open transactions to finish. */
   #leaving: (() => void) | null = null;
 
   constructor(options: FollowerOptions) {

@@ -35,7 +35,7 @@ interface KnownSecrets {
   /** The secrets derived from the next root key, or null if no rotation is in progress. */
   readonly next: ClusterSecrets | null;
   readonly fingerprints: Fingerprints;
-  /** Ordered newest first. */
+  /** The valid control keys, newest first. */
   readonly controlKeys: readonly Buffer[];
 }
 

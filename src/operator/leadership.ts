@@ -206,7 +206,8 @@ export class Leadership {
   async #look(): Promise<void> {
     const record = await this.#bounded(this.#ports.store.read<LeaderRecord>(LEADER_RECORD));
     this.#lastEpoch = Math.max(this.#lastEpoch, record?.value.epoch ?? 0);
-    // Take the time after the response, so that it is later than the start of the renewal seen.
+    // Read the clock after the response arrives, so that the timestamp is never earlier than the
+    // start of the observed renewal.
     if (this.#seen === null || this.#seen.record?.version !== record?.version) {
       this.#seen = { record, firstSeenMs: this.#nowMs() };
     }

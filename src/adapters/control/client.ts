@@ -38,7 +38,7 @@ export interface WatchQuestion {
 
 /** The interface used by the heartbeat loop. Tests implement it with a fake leader. */
 export interface ControlPort {
-  /** Rejects when no leader has answered. */
+  /** Sends a heartbeat. Rejects if no leading operator responds. */
   beat(report: Report): Promise<ControlAnswer>;
   /**
    * Resolves when the assignment may have changed, either with the new assignment or with null, in

@@ -10,7 +10,10 @@ import { type Socket } from 'node:net';
 import { createSecureContext, TLSSocket } from 'node:tls';
 import { allOf, type Keys } from './signing';
 
-/** The first is the TLS 1.3 suite. Node only uses pre-shared keys if a PSK cipher is listed too. */
+/**
+ * The first entry is the TLS 1.3 cipher suite. Node uses pre-shared keys only if a PSK cipher is
+ * listed too.
+ */
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:PSK-AES128-GCM-SHA256';
 /** The first byte of a TLS handshake; no HTTP request begins with it. */
 const HANDSHAKE = 0x16;

@@ -4,12 +4,12 @@ import { type Readable } from 'node:stream';
 import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
 import { type Log } from '../log';
 
-/** More than any report or spec needs. */
+/** The request size limit, which is larger than any report or spec. */
 const BODY_BYTES_MAX = 1024 * 1024;
 
 export interface Answer {
   readonly status: number;
-  /** JSON. */
+  /** The response body, serialized as JSON. */
   readonly body: string;
 }
 
@@ -46,9 +46,9 @@ export function answerOfError(error: unknown, who = 'operator'): Answer {
 }
 
 /**
- * Wraps a request handler. If `answer` throws or rejects, the error is logged and `told` supplies
- * the response. An uncaught error would terminate the process, which for an instance manager also
- * stops PostgreSQL.
+ * Wraps a request handler. If the handler throws or rejects, the error is logged and converted to a
+ * response. An uncaught error would terminate the process, which for an instance manager also stops
+ * PostgreSQL.
  */
 export function answering(
   log: Log,

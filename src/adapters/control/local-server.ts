@@ -30,7 +30,7 @@ const NOT_LEADER = 421;
 
 export interface LocalPorts {
   readonly routes: readonly Route[];
-  /** null while this operator leads. */
+  /** Returns a redirect to the leader, or null if this operator is the leader. */
   readonly notLeader: () => NotLeader | null;
   /** The key shared by the operators, or null while there is no root key. */
   readonly operatorKey: () => Keys | null;

@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises';
 
-/** Addresses of a host name; an empty list when nothing is found. */
+/** Resolves a host name to its addresses. The list is empty if none are found. */
 export type Resolve = (host: string) => Promise<readonly string[]>;
 
 /**

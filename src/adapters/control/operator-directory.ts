@@ -21,7 +21,7 @@ export class OperatorDirectory {
   #lookedUpAtMs = -Infinity;
   #lookup: Promise<void> | null = null;
 
-  /** `names`: a host name, or a list of `host:port` separated by commas. */
+  /** `names` is a host name or a comma-separated list of `host:port` pairs. */
   constructor(names: string, defaultPort: number, resolve: Resolve = resolveName) {
     this.#names = names.split(',').map((name) => parseEndpoint(name.trim(), defaultPort));
     this.#resolve = resolve;
@@ -76,7 +76,7 @@ async function within(
   return Promise.race([work, silence]).finally(() => clearTimeout(timer));
 }
 
-/** `host` or `host:port`. */
+/** Parses an address of the form `host` or `host:port`. */
 export function parseEndpoint(text: string, defaultPort: number): Endpoint {
   const [host = '', port] = text.split(':');
   return { host, port: port === undefined ? defaultPort : Number(port) };

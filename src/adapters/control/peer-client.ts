@@ -31,7 +31,7 @@ export interface Refusal {
 }
 
 export interface PeerRound {
-  /** Whether enough peers promised. */
+  /** Whether enough peers promised not to be promoted. */
   readonly isPromised: boolean;
   /** The refusals received by the time the round was decided. */
   readonly refusals: readonly Refusal[];
@@ -51,13 +51,13 @@ export interface PeerClientOptions {
 export const PEER_TIMEOUT_MS = 1900;
 /** Interval at which `prepare` refreshes a peer's address. */
 const PREPARED_FOR_MS = 10_000;
-/** Avoids a DNS query for each file of a backup. */
+/** Addresses are cached briefly to avoid a DNS query for each file of a backup. */
 const RESOLVED_FOR_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;
-/** Allows for a 16 MB segment over a slow link. */
+/** The timeout allows for transferring a 16 MB segment over a slow link. */
 const FILE_TIMEOUT_MS = 60_000;
-/** Allows for a 1 TB compressed backup over a slow link. */
+/** The timeout allows for transferring a 1 TB compressed backup over a slow link. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
 /** Peers before version 0.3.0 list all files of a backup in one response, at 120 bytes each. */
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
@@ -237,8 +237,9 @@ export class PeerClient {
   }
 
   /**
-   * A replaced container has a new address. Only a primary keeps `#known` up to date, so transfers
-   * resolve the name themselves. Throws `PeerUnknown` if the peer has no running container.
+   * Resolves a peer's name for a transfer. A replaced container has a new address, and only a
+   * primary keeps the long-lived address cache up to date. Throws `PeerUnknown` if the peer has no
+   * running container.
    */
   async #addressesOf(peer: string): Promise<readonly string[]> {
     const cached = this.#resolved.get(peer);

@@ -41,7 +41,7 @@ export interface ControlPorts {
   /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
   readonly knownKeyOf: (cluster: string) => Keys | null;
   readonly onReport: (report: Report) => HeartbeatAnswer | NotLeader;
-  /** null while this operator leads. */
+  /** Returns a redirect to the leader, or null if this operator is the leader. */
   readonly notLeader: () => NotLeader | null;
   /**
    * Resolves when the digest of the server's assignment (hex SHA-256 of its JSON) changes. The

@@ -29,7 +29,7 @@ export interface Question {
   readonly body: string;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
-  /** Default: 1 MB. */
+  /** The response size limit. Defaults to 1 MB. */
   readonly answerBytesMax?: number;
 }
 
@@ -52,7 +52,7 @@ interface Spoken {
   readonly atMs: number;
 }
 
-/** More than any assignment needs. */
+/** The default response size limit, which is larger than any assignment. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
 interface Asked extends Pick<Question, 'path' | 'body'> {
@@ -74,7 +74,7 @@ type Reading<T> = (response: IncomingMessage, nonce: string, key: Buffer) => Pro
 
 export class SignedExchange {
   readonly #cluster: string;
-  /** In order of preference. */
+  /** The combinations of key and transport, in order of preference. */
   readonly #ways: readonly Way[];
   readonly #plain = new Agent({ keepAlive: true });
   readonly #encrypted: ReadonlyMap<Buffer, EncryptedAgent>;
@@ -122,7 +122,7 @@ export class SignedExchange {
       const body = isFile ? words : await readBody(response);
       try {
         const answer = genuine(response, { endpoint, nonce, body, key });
-        // Otherwise every file of a backup would leave a timer pending for a day.
+        // Clear the timer, or every file of a backup would leave a timer pending for a day.
         response.once('close', () => clearTimeout(timer));
         return { ...answer, content: isFile ? response : null };
       } catch (error) {

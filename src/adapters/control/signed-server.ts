@@ -40,7 +40,7 @@ export interface GenuineRequest {
 }
 
 export interface SignedServerPorts {
-  /** null when there is no key for the cluster. */
+  /** Returns the cluster's keys, or null if it has none. */
   readonly keyOf: (cluster: string) => Promise<Keys | null>;
   /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
   readonly knownKeyOf: (cluster: string) => Keys | null;

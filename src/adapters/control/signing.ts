@@ -37,7 +37,7 @@ export const signRequest = (key: Buffer, request: SignedRequest): string =>
 export const signAnswer = (key: Buffer, nonce: string, status: number, body: string): string =>
   sign(key, ['answer', nonce, String(status), body]);
 
-/** Compares in constant time. */
+/** Compares two signatures in constant time. */
 export function isSignature(expected: string, received: string | undefined): boolean {
   if (received?.length !== expected.length) return false;
   return timingSafeEqual(Buffer.from(expected), Buffer.from(received));

@@ -31,7 +31,7 @@ const KINDS_ELSEWHERE: Readonly<Record<string, string>> = {
 const ERRORS_MAX = 200;
 
 export interface Validated {
-  /** null exactly when one of the findings is an error. */
+  /** The spec, or null if any finding is an error. */
   readonly spec: Spec | null;
   readonly document: unknown;
   readonly findings: readonly Finding[];
@@ -84,7 +84,7 @@ function decode(bytes: Buffer, encoding: Encoding): string | null {
   }
 }
 
-/** PowerShell writes UTF-16. */
+/** UTF-16 is supported because PowerShell writes files in that encoding. */
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /** Detects UTF-16 from the byte order mark, or from the zero byte of a leading ASCII character. */

@@ -104,7 +104,7 @@ function fold(error: ErrorObject): SchemaFinding {
   return { place, finding: errorAt(path, message, hint) };
 }
 
-/** `['spec', 'servers', '0', 'port']` is `spec.servers[0].port`. */
+/** Formats a key path. For example, `['spec', 'servers', '0']` becomes `spec.servers[0]`. */
 const pathOf = (place: readonly string[]): string =>
   place.reduce((path, key) => (/^\d+$/.test(key) ? `${path}[${key}]` : fieldPath(path, key)), '');
 

@@ -5,7 +5,7 @@ import { pack, type Pack } from 'tar-stream';
 export interface TarEntry {
   /** Uses forward slashes as separators. */
   readonly path: string;
-  /** null for a directory. */
+  /** The file content, or null for a directory. */
   readonly content: Buffer | null;
   readonly mode: number;
   readonly modifiedAt: Date;

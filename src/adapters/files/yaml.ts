@@ -17,7 +17,7 @@ const BOUNDS = { maxDepth: DEPTH_MAX, maxAliases: ALIASES_MAX };
 const SCHEMA = new Schema([...CORE_SCHEMA.tags, mergeTag]);
 
 export interface Parsed {
-  /** undefined if reading or parsing failed. */
+  /** The parsed document, or undefined if reading or parsing failed. */
   readonly document: unknown;
   readonly findings: readonly Finding[];
 }

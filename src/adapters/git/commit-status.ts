@@ -9,9 +9,9 @@ export interface Verdict {
   readonly commit: Commit;
   /** Commit status as defined by GitHub and Gitea. `failure` means that a file was rejected. */
   readonly state: 'success' | 'failure' | 'pending';
-  /** One line. */
+  /** A one-line summary of the result. */
   readonly description: string;
-  /** One for each file. */
+  /** The outcome for each cluster file. */
   readonly files: readonly unknown[];
 }
 

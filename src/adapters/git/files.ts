@@ -9,9 +9,9 @@ import { type GitRepository, type TreeEntry } from './repository';
 /** A parsed pgswarm file. */
 export interface ReadFile extends GitFile {
   readonly mode: string;
-  /** null if the file is too large or is not UTF-8. */
+  /** The source text, or null if the file is too large or is not UTF-8. */
   readonly text: string | null;
-  /** undefined if the file could not be parsed. */
+  /** The parsed document, or undefined if the file could not be parsed. */
   readonly document: unknown;
   readonly findings: readonly Finding[];
 }
@@ -40,7 +40,7 @@ export class GitFiles {
 
   /**
    * Returns the pgswarm files at `head`. Paths in `ours` are parsed even if they contain none of
-   * MARKS.
+   * the marker strings.
    */
   async at(
     head: string,

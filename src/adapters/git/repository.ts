@@ -15,7 +15,7 @@ import { askGit, runGit, type GitOptions } from './git';
 export interface TreeEntry {
   readonly path: string;
   readonly blob: string;
-  /** `100644`, `100755`. */
+  /** The Git file mode, such as `100644` or `100755`. */
   readonly mode: string;
 }
 

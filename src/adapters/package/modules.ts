@@ -23,7 +23,7 @@ interface PackageFile {
   readonly optionalDependencies?: Readonly<Record<string, string>>;
 }
 
-/** Node.js manual: "Loading from node_modules folders". */
+/** Resolves a package as described in "Loading from node_modules folders" in the Node.js manual. */
 function findPackage(name: string, from: string): Package {
   for (let folder = from; ; folder = dirname(folder)) {
     const place = join(folder, 'node_modules', name);

@@ -6,7 +6,7 @@ export type Ask = (question: Question) => Promise<Answer>;
 
 const LOOK_EVERY_MS = 400;
 /**
- * A response is cached for this multiple of the time it took, up to LOOK_EVERY_MAX_MS. This limits
+ * A response is cached for this multiple of the time it took, up to the maximum below. This limits
  * the viewers of one cluster to a tenth of the leader's time, regardless of the number of clusters.
  */
 const REST = 9;

@@ -25,7 +25,7 @@ export interface WalBeyond {
   readonly commits: number;
   /** Number of prepared transactions, which were also promised to clients as durable. */
   readonly prepared: number;
-  /** ISO 8601. */
+  /** The time of the first commit, in ISO 8601 format. */
   readonly firstCommitAt: string | null;
   readonly lastCommitAt: string | null;
 }
@@ -54,7 +54,10 @@ const NOTHING: WalBeyond = {
   lastCommitAt: null,
 };
 
-/** rmgr: Heap  len (rec/tot):  59/  259, tx:  735, lsn: 0/01500110, prev …, desc: INSERT … */
+/**
+ * Matches a line of pg_waldump output, such as:
+ * rmgr: Heap len (rec/tot): 59/ 259, tx: 735, lsn: 0/01500110, prev …, desc: INSERT …
+ */
 const RECORD = /^rmgr: (\w+)\s+len \(rec\/tot\):\s*\d+\/\s*(\d+), .*? lsn: ([0-9A-F]+\/[0-9A-F]+),/;
 /** Timestamps are in UTC because `programEnvironment` sets TZ. */
 const COMMIT =
@@ -110,7 +113,10 @@ export function withRecord(
   };
 }
 
-/** The numbers of the stretch's segments in ascending order, without preallocated or recycled ones. */
+/**
+ * Returns the segment numbers of a WAL range in ascending order, excluding preallocated and
+ * recycled segments.
+ */
 async function writtenSegments(
   { timeline, fromLsn, endLsn }: Stretch,
   { walDirectory, segmentBytes }: WalSource,

@@ -11,7 +11,7 @@ import { formatLsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
 import { recordEnd } from './wal-record';
 
-/** `pg_control_version` of PostgreSQL 13 to 16, of 17 and of 18. */
+/** The values of `pg_control_version` in PostgreSQL 13 to 16, 17 and 18, respectively. */
 const VERSIONS = [1300, 1700, 1800];
 const AT = { systemIdentifier: 0, version: 8, state: 16, checkpoint: 32, redo: 40, timeline: 48 };
 const BYTES = 52;

@@ -8,7 +8,7 @@ import { parseLogLine, type LogEntry, type LogLine } from './log-line';
  * message.
  */
 const PARTS_WAIT_MS = 20;
-/** A statement may be megabytes long. */
+/** Log text is truncated to this length, because a statement can be megabytes long. */
 const TEXT_LENGTH_MAX = 8000;
 
 type MutableEntry = { -readonly [K in keyof LogEntry]: LogEntry[K] };

@@ -20,7 +20,7 @@ export interface FillOptions {
   readonly onProgress: (what: string) => void;
 }
 
-/** Manual: "initdb". The result is durable: initdb syncs what it has written. */
+/** Runs initdb, which syncs the new data directory to disk. */
 export async function initialiseDirectory(options: FillOptions): Promise<void> {
   const { directory, machine, binDirectory, signal } = options;
   options.onProgress('initialising a new database cluster');

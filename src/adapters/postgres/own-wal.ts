@@ -21,7 +21,7 @@ export interface WalDirectory {
   readonly segmentBytes: number;
 }
 
-/** Part of a segment. */
+/** A range of bytes within a WAL segment. */
 export interface WalPart {
   readonly segment: Segment;
   readonly offset: number;
@@ -143,7 +143,7 @@ interface Place extends WalDirectory {
 async function countOwnPages(file: FileHandle, segment: Segment, place: Place): Promise<number> {
   const all = place.segmentBytes / PAGE_BYTES;
   const last = { ...place, offset: place.segmentBytes - PAGE_BYTES };
-  // Most segments are full.
+  // Check the last page first, because most segments are full.
   if ((await pageAt(file, segment, last)) === 'own') return all;
   let [own, foreign] = [0, all];
   while (foreign - own > 1) {

@@ -45,7 +45,7 @@ interface RoleRow {
   readonly rolreplication: boolean;
   /** The role has no connection limit and no expiry. */
   readonly is_unlimited: boolean;
-  /** `name=value` */
+  /** The role's settings, each in the form `name=value`. */
   readonly settings: readonly string[];
 }
 
@@ -92,8 +92,8 @@ export async function ensureRoles(
 }
 
 /**
- * Returns the new value of GIVEN. CLOSED marks a password retired by pgswarm, so that a different
- * cluster restored from this data sets a new one.
+ * Returns the new value of the owner verifier setting. A password that pgswarm has retired gets a
+ * special marker, so that a different cluster restored from this data sets a new password.
  */
 function givenNow(password: string | null, verifier: string | null, given: string | null): string {
   if (password === null) return CLOSED;

@@ -24,7 +24,10 @@ const VERSION_MAX = 17;
 /** Represents every version before 17. */
 const VERSION_BEFORE = 14;
 const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
-/** invalid_catalog_name, object_not_in_prerequisite_state, insufficient_privilege */
+/**
+ * SQLSTATEs that mean a database is unavailable: invalid_catalog_name,
+ * object_not_in_prerequisite_state and insufficient_privilege.
+ */
 const CLOSED: readonly unknown[] = ['3D000', '55000', '42501'];
 
 /**

@@ -135,7 +135,7 @@ select
 export const LOG_SNAPSHOT = 'select pg_log_standby_snapshot()';
 
 export const IS_STANDBY = 'select pg_is_in_recovery() as is_standby';
-/** Does not wait, because pg_promote polls only every 100 ms. */
+/** Starts a promotion without waiting for it, because pg_promote polls only every 100 ms. */
 export const PROMOTE = 'select pg_promote(false)';
 export const CHECKPOINT = 'checkpoint';
 /**
@@ -184,7 +184,7 @@ export const HBA_ERRORS = `
 select 'line ' || line_number as line, error from pg_hba_file_rules
  where error is not null order by line_number`;
 
-/** Reserves WAL at once, so that a clone can start from it. */
+/** Creates a slot that reserves WAL immediately, so that a clone can start from it. */
 export const CREATE_SLOT = `
 select pg_create_physical_replication_slot($1, true)
  where not exists (select from pg_replication_slots where slot_name = $1)`;
@@ -202,7 +202,7 @@ select pg_drop_replication_slot(slot_name)
  where slot_name = $1 and slot_type = 'logical' and not active and pg_is_in_recovery()
    and (to_jsonb(slot) ->> 'synced')::boolean is not true`;
 
-/** Subscribers reconnect automatically. */
+/** Disconnects logical subscribers, which reconnect automatically. */
 export const END_SUBSCRIBERS = `
 select pg_terminate_backend(active_pid)
   from pg_replication_slots where slot_type = 'logical' and active`;
@@ -222,7 +222,7 @@ select rolpassword, rolcanlogin, rolreplication,
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each
          where setrole = r.oid and setdatabase = 0) as settings
   from pg_authid r where rolname = $1`;
-/** This query and the next return `RoleSeen` and `DatabaseSeen` rows, respectively. */
+/** Lists all roles with the attributes that are compared with the spec. */
 export const ROLES_SEEN = `
 select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLimit",
        rolpassword as verifier, rolreplication as "canReplicate", rolbypassrls as "canBypassRls",
@@ -284,7 +284,10 @@ select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
    where not has_table_privilege('${REPLICATION_ROLE}', 'pg_tablespace', 'select')
 ) as rights(lacking)`;
 
-/** Like MISSING_RIGHTS, for the endpoint role. $1 is the database used for password lookups. */
+/**
+ * Generates GRANT statements for the privileges that the endpoint role lacks. $1 is the database
+ * used for password lookups.
+ */
 export const MISSING_ENDPOINT_RIGHTS = `
 select format('grant pg_read_all_data to ${ENDPOINT_ROLE}') as statement
  where not pg_has_role('${ENDPOINT_ROLE}', 'pg_read_all_data', 'usage')

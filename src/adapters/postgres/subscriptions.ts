@@ -31,7 +31,7 @@ select s.oid, subname as name, datname as database, array_to_json(subpublication
                    from pg_stat_subscription_stats e where e.subid = s.oid), 0) as errors
   from pg_subscription s join pg_database d on d.oid = subdbid`;
 
-/** $1: the subscription; $2: the publisher's tables. */
+/** Compares the local tables of subscription $1 with the publisher's tables in $2. */
 const TABLES = `
 with own as (
   select s.oid from pg_subscription s join pg_database d on d.oid = subdbid

@@ -178,7 +178,10 @@ const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
   return value;
 });
 
-/** First the data, then the header up to the checksum (xloginsert.c, `XLogRecordAssemble`). */
+/**
+ * Computes the CRC over the data, then over the header up to the checksum field (xloginsert.c,
+ * `XLogRecordAssemble`).
+ */
 function checksumOf(record: Buffer): number {
   let value = 0xffffffff;
   for (const part of [record.subarray(RECORD.bytes), record.subarray(0, RECORD.checksumAt)]) {

@@ -113,7 +113,7 @@ export function mapTablespaces(
   };
 }
 
-/** Manual: "pg_basebackup", `--tablespace-mapping`. */
+/** Escapes `=` as required by the `--tablespace-mapping` option of pg_basebackup. */
 const escaped = (path: string): string => path.replaceAll('=', '\\=');
 
 /**
@@ -143,8 +143,8 @@ export async function notePlaces(
 }
 
 /**
- * Replaces a backup's `tablespace_map` with PLACES_FILE. PostgreSQL would otherwise link to the
- * original server's files.
+ * Replaces a backup's `tablespace_map` with pgswarm's locations file. PostgreSQL would otherwise
+ * link to the original server's files.
  */
 export async function adoptMap(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, MAP_FILE);
@@ -155,8 +155,8 @@ export async function adoptMap(dataDirectory: string): Promise<void> {
 }
 
 /**
- * Writes PLACES_FILE from the text of a `tablespace_map`, where each line has an OID, a space and a
- * location (xlogbackup.c).
+ * Writes the locations file from the text of a `tablespace_map`, where each line has an OID, a
+ * space and a location (xlogbackup.c).
  */
 export async function noteMap(dataDirectory: string, text: string): Promise<void> {
   const places = [...text.matchAll(/^(\d+) ((?:\\[^]|[^\\\n])+)$/gm)].flatMap(
@@ -166,7 +166,7 @@ export async function noteMap(dataDirectory: string, text: string): Promise<void
   if (places.length > 0) await notePlaces(dataDirectory, places);
 }
 
-/** Adds entries to PLACES_FILE, replacing any with the same OID. */
+/** Adds entries to the locations file, replacing any with the same OID. */
 export async function addPlaces(
   dataDirectory: string,
   places: readonly Tablespace[],
@@ -221,7 +221,10 @@ async function putOut(dataDirectory: string, { oid, location }: Tablespace): Pro
   if (kind !== 'link') await rename(link, own);
 }
 
-/** An existing target belongs to no data directory. It is renamed rather than deleted. */
+/**
+ * Moves a tablespace's files. A directory already at the target is orphaned, but is renamed rather
+ * than deleted.
+ */
 async function moveFiles(from: string, to: string): Promise<void> {
   const names = (await readdir(from).catch(ifMissing([]))).filter(isTablespaceFolder);
   for (const name of names) {

@@ -1,7 +1,10 @@
-/** Cuts what is copied off site into parts. */
+/** Splits data into parts for off-site upload. */
 import { PART_BYTES } from '../../core/remote/parts';
 
-/** Everything in pieces of the same length, the last of which is said to be it; nothing at all is one piece. */
+/**
+ * Yields parts of `partBytes` bytes. The last part is flagged and may be shorter. Empty input
+ * yields one empty part.
+ */
 export async function* inParts(
   chunks: AsyncIterable<Buffer>,
   partBytes = PART_BYTES,
@@ -16,7 +19,7 @@ export async function* inParts(
       rest = rest.subarray(taken.length);
       [waiting, length] = [[], 0];
     }
-    // The chunk's memory may be used again for the next one.
+    // Copy the data, because the source may reuse its buffer for the next chunk.
     waiting.push(Buffer.from(rest));
     length += rest.length;
   }

@@ -1,12 +1,12 @@
 export interface ListedObject {
   readonly name: string;
-  /** Undefined if the store does not report it. */
+  /** The object's size, or undefined if the store does not report it. */
   readonly bytes: number | undefined;
 }
 
 /** Off-site storage. Every method throws an OperatingError on failure, or the signal's reason. */
 export interface ObjectStore {
-  /** All names with this prefix, in any order. A listing is complete or it fails. */
+  /** Returns all names with this prefix, in any order. Never returns a partial listing. */
   list(prefix: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Like `list`, in pages of bounded size. A page may be empty even if more pages follow. */
   listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>;

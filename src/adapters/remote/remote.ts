@@ -1,4 +1,4 @@
-/** The copy off site of one database: items, encrypted and in parts. */
+/** Reads and writes a database's off-site copy, in which each item is stored as encrypted parts. */
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -50,7 +50,10 @@ export class Remote {
     return `${this.#keyTags[0] ?? ''}${randomBytes(KEY_TAG_DIGITS / 2).toString('hex')}`;
   }
 
-  /** Null if the id names no key of the secret: the key was removed, or 0.2.0 wrote the run. */
+  /**
+   * Identifies the encryption key from an upload's run ID. Returns null if no key in the secret
+   * matches, because the key was removed or version 0.2.0 made the upload.
+   */
   keyOfRun(run: string): KeyState | null {
     const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));
     if (position < 0) return null;
@@ -84,7 +87,7 @@ export class Remote {
     await this.#store.remove(`${base}/${renderPart(part)}`, signal);
   }
 
-  /** The system identifiers of the databases that there are of a cluster. */
+  /** Lists the system identifiers for which the cluster has off-site data. */
   async databases(cluster: string, signal: AbortSignal): Promise<readonly string[]> {
     const names = await this.#store.list(`${cluster}/`, signal);
     return [...new Set(names.map((name) => name.split('/')[1] ?? ''))].filter((name) =>
@@ -118,7 +121,7 @@ export class Remote {
   }
 }
 
-/** Throws when the secret is missing, or cannot be used. */
+/** Opens the off-site store. Throws if its secret is missing or invalid. */
 export async function openRemote({ spec, secretsDirectory, volume }: RemotePlace): Promise<Remote> {
   const file = join(secretsDirectory, REMOTE_SECRET_FILE);
   const text = await readFile(file, 'utf8').catch((error: unknown) => {

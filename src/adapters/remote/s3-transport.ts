@@ -10,7 +10,7 @@ export interface Timeouts {
   readonly connectMs: number;
   /** The longest time without sending or receiving data. */
   readonly idleMs: number;
-  /** The same for listings, during which a store may have to skip many delete markers. */
+  /** The idle timeout for listings, during which a store may have to skip many delete markers. */
   readonly listIdleMs: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Parts as they lie off site: a mark, which key it is, a nonce, and then AES-256-GCM. The name of the part is
- * sealed with it, so that none can take the place of another.
+ * Encrypts off-site parts. Each object consists of a magic string, the key ID, a nonce, and the
+ * AES-256-GCM ciphertext and tag. The object name is authenticated too, so that one part cannot be
+ * substituted for another.
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { OperatingError } from '../../core/errors';
@@ -29,7 +30,7 @@ export function seal(key: Buffer, name: string, content: Buffer): Buffer {
   return Buffer.concat([MARK, idOf(key), nonce, ...sealed, cipher.getAuthTag()]);
 }
 
-/** Throws when none of the keys is the right one, or when it is not what was sealed. */
+/** Decrypts a part. Throws if none of the keys matches or if authentication fails. */
 export function unseal(keys: readonly Buffer[], name: string, bytes: Buffer): Buffer {
   const idAt = MARK.length;
   if (bytes.length < HEAD_BYTES + TAG_BYTES || !bytes.subarray(0, idAt).equals(MARK)) {

@@ -52,7 +52,7 @@ export class ApiVersion {
   }
 }
 
-/** Docker API, `SystemVersion`. */
+/** Corresponds to `SystemVersion` in the Docker API. */
 interface Version {
   readonly MinAPIVersion?: string;
 }

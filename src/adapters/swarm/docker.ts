@@ -12,7 +12,7 @@ import { findDocker, type DockerEndpoint } from './endpoint';
 import { dockerError } from './errors';
 import { SshAgent } from './ssh';
 
-/** A healthy manager answers in milliseconds; one without a Raft leader only after a long time. */
+/** A healthy manager responds in milliseconds, but requests hang while there is no Raft leader. */
 const CALL_TIMEOUT_MS = 5_000;
 
 /** Every call over SSH logs in first, which may prompt the user for a passphrase or a host key. */
@@ -30,7 +30,7 @@ export interface CallOptions {
 type Method = 'GET' | 'POST' | 'DELETE';
 
 export class Docker {
-  /** Used in error messages. */
+  /** The daemon's address, for use in error messages. */
   readonly address: string;
   readonly #modem: Dockerode['modem'];
   readonly #version: ApiVersion;

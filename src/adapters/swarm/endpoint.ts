@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { messageOf, OperatingError } from '../../core/errors';
 
 export interface DockerEndpoint {
-  /** `unix:///var/run/docker.sock`, `tcp://host:2375`, `ssh://user@host`. */
+  /** A URL such as `unix:///var/run/docker.sock`, `tcp://host:2375` or `ssh://user@host`. */
   readonly address: string;
   /** Folder with `ca.pem`, `cert.pem` and `key.pem`; null without TLS. */
   readonly certificates: string | null;

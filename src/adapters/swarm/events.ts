@@ -19,7 +19,7 @@ const RECONNECT_AFTER_MS = 1_000;
 /** Swarm-scoped events, which only managers emit. Local container events are excluded. */
 const FILTERS = { scope: ['swarm'], type: ['service', 'node', 'network', 'secret', 'config'] };
 
-/** Calls back until the returned function is called. */
+/** Calls `changed` for each event. Returns a function that stops watching. */
 export function watchEvents(docker: Docker, changed: (what: Changed) => void): () => void {
   const stop = new AbortController();
   void follow(docker, changed, stop.signal);

@@ -18,11 +18,11 @@ export interface ImageSeen {
 
 export interface Build {
   readonly name: string;
-  /** A tar with a Dockerfile in it. */
+  /** The build context, a tar archive that contains a Dockerfile. */
   readonly context: Readable;
   /** Values for the Dockerfile's `ARG` instructions. */
   readonly values: Readonly<Record<string, string>>;
-  /** As for `docker build --network`; absent: Docker's default. */
+  /** Equivalent to `docker build --network`. If absent, Docker's default is used. */
   readonly network?: string;
 }
 

@@ -195,7 +195,7 @@ function secretSeen({ ID: id, Spec: { Name: name } }: SecretAnswer): SecretSeen 
   return { id, name };
 }
 
-/** Oldest first. */
+/** Returns a service's tasks, oldest first. */
 function tasksOf(tasks: readonly TaskAnswer[], id: string, name: string): readonly TaskSeen[] {
   return tasks
     .filter(({ ServiceID: serviceId }) => serviceId === id)

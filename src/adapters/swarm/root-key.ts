@@ -29,7 +29,10 @@ const FINGERPRINT_LABEL = 'dev.pgswarm.fingerprint';
 
 export type Mounted = 'mounted' | 'was mounted already';
 
-/** Call it only while leading, and only when the key's file is missing. */
+/**
+ * Adds the root key to the operator service. Only the leader may call this, and only if the key
+ * file is missing.
+ */
 export async function mountRootKey(
   docker: Docker,
   containerId: string = hostname(),

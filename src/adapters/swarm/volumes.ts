@@ -13,7 +13,7 @@ import { hasCode } from './errors';
 
 type RemoveVolumes = Extract<SwarmStep, { kind: 'remove-volumes' }>;
 
-/** The program in the image, see `volume-job.ts`. */
+/** The path of the compiled `volume-job.ts` inside the image. */
 const PROGRAM = '/opt/pgswarm/dist/adapters/swarm/volume-job.js';
 const SOCKET = '/var/run/docker.sock';
 const JOB_TIMEOUT_MS = 60_000;

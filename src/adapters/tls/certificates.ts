@@ -110,7 +110,7 @@ function authorityKey(secret: Buffer): string {
     .toString();
 }
 
-/** OpenSSL's manual: "config", "x509v3_config". */
+/** Renders an OpenSSL configuration file (see "config" and "x509v3_config" in its manual). */
 function opensslSettings(subject: string, names: readonly string[]): string {
   const others = names.map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`).join(',');
   return `[req]

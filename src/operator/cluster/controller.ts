@@ -54,7 +54,7 @@ export interface ControllerPorts {
   readonly clock: Clock;
   readonly log: Log;
   readonly newUid: () => string;
-  /** Image of the instances when the spec names none. */
+  /** The server image to use if the spec does not specify an image. */
   readonly image: string;
   readonly fingerprints: (cluster: string, uid: string) => Situation['fingerprints'];
   /** Checked before every write, so that a leader that was frozen cannot act on stale state. */
@@ -322,7 +322,8 @@ export class ClusterController implements ClusterLoop {
     const isRepeated = decision.rule === this.#decision?.rule;
     this.#decision = decision;
     if (decision.steps.length === 0) this.#fail(null);
-    // A first attempt at a step is not delayed, but a step that keeps failing must not stop tracking.
+    // Skip evaluating conditions before a step's first attempt, to avoid delaying it. Evaluate them
+    // on retries, so that they stay current while a step keeps failing.
     if (decision.steps.length === 0 || isRepeated) this.#trackIfDue();
     return { hasSteps: decision.steps.length > 0 };
   }
@@ -368,7 +369,10 @@ export class ClusterController implements ClusterLoop {
     this.#troubles = { ...this.#troubles, failure };
   }
 
-  /** Keeps `since` and the grace period independent of status requests. */
+  /**
+   * Evaluates conditions periodically, so that their start times and grace periods do not depend on
+   * status requests.
+   */
   #trackIfDue(): void {
     // The first second of each phase of a role change is reserved for the change itself.
     const lastMs = Math.max(this.#trackedAtMs, this.#memory.now.phase?.sinceMs ?? -Infinity);

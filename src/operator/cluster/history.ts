@@ -56,6 +56,7 @@ const acceptance = (
   at: appliedAt,
   term,
   rule: 'apply',
+  // The journal deduplicates by message, so rewording this would repeat the entry after an upgrade.
   message: `generation ${generation} of the spec is in force, applied by ${sourceText(source)}`,
   generation,
   appliedBy: sourceText(source),

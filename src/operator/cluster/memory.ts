@@ -18,7 +18,7 @@ import { type Recorder } from './recorder';
 export interface ClusterMemoryPorts {
   readonly clock: Clock;
   readonly newUid: () => string;
-  /** Image of the instances when the spec names none. */
+  /** The server image to use if the spec does not specify an image. */
   readonly image: string;
   readonly fingerprints: (uid: string) => Situation['fingerprints'];
   readonly leaderEpoch: number;
@@ -27,7 +27,7 @@ export interface ClusterMemoryPorts {
   readonly recorder: Recorder;
 }
 
-/** An event and the memory that would result from it. `take` commits it. */
+/** An event and the in-memory state that would result from it. `take` commits the update. */
 export interface Candidate {
   readonly event: MemoryEvent;
   readonly atMs: number;

@@ -25,7 +25,7 @@ export class Recorder {
   #hasChanged = false;
   #packed: readonly Promise<Buffer>[] = [];
 
-  /** `before` is the memory before the event. */
+  /** Records an event. `before` is the in-memory state before the event. */
   noted(before: Memory, event: MemoryEvent, atMs: number): void {
     this.#from ??= before;
     this.#entries.push({ atMs, event });
@@ -42,7 +42,7 @@ export class Recorder {
     if (isAsBefore || this.#entries.length >= ENTRIES_MAX) this.#beginAnew(memory);
   }
 
-  /** Oldest first, each a `Recording` as gzipped JSON. */
+  /** Returns the recordings as gzipped JSON, oldest first. */
   async recordings(): Promise<readonly Buffer[]> {
     const packed = await Promise.all(this.#packed);
     return this.#from === null ? packed : [...packed, await pack(this.#recording(this.#from))];

@@ -35,7 +35,7 @@ export interface SourceSurroundings {
 }
 
 /**
- * Creates a follower, or returns null if no repository is configured. The caller starts it when
+ * Creates a Git poller, or returns null if no repository is configured. The caller starts it when
  * this operator becomes the leader.
  */
 export function followGit(parsed: Parsed, surroundings: SourceSurroundings): GitFollower | null {
