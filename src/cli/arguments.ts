@@ -4,10 +4,10 @@ import { parseDuration, parseSize, type Parsed } from '../core/spec/quantities';
 import { type Since } from './commands/events';
 
 export const format = (...choices: readonly string[]): Option =>
-  new Option('-o, --output <FORMAT>', 'output for programs').choices([...choices]);
+  new Option('-o, --output <FORMAT>', 'machine-readable output format').choices([...choices]);
 
 export const role = (): Option =>
-  new Option('--role <ROLE>', 'rw: the primary; ro: a standby if possible')
+  new Option('--role <ROLE>', 'rw: connect to the primary; ro: prefer a standby')
     .choices(['rw', 'ro'])
     .default('rw');
 
@@ -23,7 +23,7 @@ export const names = (value: string, before: readonly string[] = []): readonly s
 
 export function count(text: string): number {
   if (/^\d{1,6}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('It is not a whole number.');
+  throw new InvalidArgumentError('Expected a non-negative integer of at most six digits.');
 }
 
 /**
@@ -37,7 +37,9 @@ export function since(text: string): Since {
   if (/^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && !Number.isNaN(at.getTime())) {
     return { at: at.toISOString() };
   }
-  throw new InvalidArgumentError('Write 30m, 2h, 7d, or 2026-11-21T17:00:00Z.');
+  throw new InvalidArgumentError(
+    'Expected a duration (30m, 2h, 7d) or a timestamp with a time zone (2026-11-21T17:00:00Z).',
+  );
 }
 
 export const size = (text: string): number => valueOf(parseSize(text));
@@ -52,13 +54,13 @@ function valueOf(parsed: Parsed): number {
 export function seconds(text: string): number {
   const value = /^\d+$/.test(text) ? count(text) : Math.ceil(duration(text) / 1000);
   if (value > 0) return value;
-  throw new InvalidArgumentError('It must be more than 0.');
+  throw new InvalidArgumentError('The value must be greater than 0.');
 }
 
 export function port(text: string): number {
   const value = count(text);
   if (value > 0 && value < 65_536) return value;
-  throw new InvalidArgumentError('A port is 1 to 65535.');
+  throw new InvalidArgumentError('The port must be between 1 and 65535.');
 }
 
 export const portOrOff = (text: string): string => (text === 'off' ? text : String(port(text)));

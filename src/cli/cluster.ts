@@ -45,10 +45,10 @@ export async function readSpec(store: Store, cluster: string): Promise<StoredRec
   const meant = nearest(cluster, known);
   const advice =
     known.length === 0
-      ? 'There is none yet: pgswarm apply -f FILE makes one.'
-      : `There ${known.length === 1 ? 'is' : 'are'}: ${known.join(', ')}.`;
+      ? 'Create a cluster with: pgswarm apply -f FILE'
+      : `Existing clusters: ${known.join(', ')}.`;
   const question = meant === null ? '' : ` Did you mean ${meant}?`;
-  throw refusal('UnknownCluster', `There is no cluster ${cluster}.${question} ${advice}`);
+  throw refusal('UnknownCluster', `Cluster ${cluster} does not exist.${question} ${advice}`);
 }
 
 /**

@@ -8,7 +8,11 @@ export async function confirm(
   { warning, word }: { readonly warning: string; readonly word: string },
 ): Promise<void> {
   output.note(warning);
-  const answer = await output.ask(`Type ${word} to go on: `);
-  if (answer === null) throw refusal('NotConfirmed', 'Nobody is there to be asked: give --yes.');
-  if (answer.trim() !== word) throw refusal('NotConfirmed', 'Nothing was done.');
+  const answer = await output.ask(`Type ${word} to continue: `);
+  if (answer === null)
+    throw refusal(
+      'NotConfirmed',
+      'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
+    );
+  if (answer.trim() !== word) throw refusal('NotConfirmed', 'Cancelled. No changes were made.');
 }

@@ -17,6 +17,6 @@ export async function requireItsPostgres(
   const seen = await connect().images(signal).find(image);
   const present = seen === null ? null : postgresIn(seen.environment);
   if (present === null || present === version) return;
-  const text = `The servers of ${cluster} cannot run ${image}: it has PostgreSQL ${present}, and the cluster has ${version} (spec.postgres.version). Make one with it: pgswarm image build --postgres ${version}`;
+  const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${present}, but spec.postgres.version is ${version}. Build a matching image with: pgswarm image build --postgres ${version}`;
   throw refusal('VersionMismatch', text);
 }

@@ -14,14 +14,14 @@ type Finished = (code: ExitCode) => void;
 export const installationCommands = (ports: CliPorts, finished: Finished): readonly Command[] => [
   describe('image')
     .addArgument(new Argument('<ACTION>', 'build, push or load').choices(['build', 'push', 'load']))
-    .argument('[NAME]', 'the image to push or load; default: the one that build creates')
+    .argument('[NAME]', 'image to push or load; defaults to the image that build creates')
     .option('--postgres <VERSION>', 'build: major version of PostgreSQL; default 17', count)
-    .option('--from <IMAGE>', 'build: use the PostgreSQL and the extensions of this image')
+    .option('--from <IMAGE>', 'build: base image that provides PostgreSQL and extensions')
     .option('--tag <NAME>', 'build: name of the new image; default pgswarm:VERSION-pg17')
-    .option('--network <MODE>', 'build: network of the build, as for docker build')
+    .option('--network <MODE>', 'build: network mode, as for docker build')
     .option(
       '--to <HOSTS>',
-      'load: only to these nodes: n2, ada@n2 or tcp://n2:2376, separated by commas',
+      'load: comma-separated target nodes, such as n2, ada@n2 or tcp://n2:2376',
       names,
     )
     .action(
@@ -40,18 +40,18 @@ export const installationCommands = (ports: CliPorts, finished: Finished): reado
     }),
   describe('root-key')
     .addOption(
-      new Option('--rotate', 'make a new one; the one from before is still good').conflicts(
+      new Option('--rotate', 'create a new root key; the previous key remains valid').conflicts(
         'finish',
       ),
     )
-    .option('--finish', 'end the one from before')
+    .option('--finish', 'revoke the previous root key')
     .option('--wait <SECONDS>', 'how long to wait', seconds, 1800)
     .action(async (options: RootKeyOptions) => {
       finished(await lazy.rootKey().run(ports, options));
     }),
   describe('upgrade')
     .argument('[CLUSTER]', 'upgrade the servers of this cluster')
-    .option('--image <NAME>', 'the new image')
+    .option('--image <NAME>', 'image to upgrade to')
     .option('--wait <SECONDS>', 'how long to wait', seconds, 600)
     .action(async (cluster: string | undefined, options: UpgradeOptions) => {
       const done =
@@ -65,32 +65,47 @@ export const installationCommands = (ports: CliPorts, finished: Finished): reado
 /** Adds the installation options. An omitted option keeps its current value. */
 const withChoices = (install: Command): Command =>
   install
-    .option('--image <NAME>', 'the image; default: the one that pgswarm image build creates')
-    .option('--page [PORT]', 'turn the web page on; default port 7780', port)
-    .option('--no-page', 'turn it off')
+    .option(
+      '--image <NAME>',
+      'operator image; defaults to the image that pgswarm image build creates',
+    )
+    .option('--page [PORT]', 'enable the web page; default port 7780', port)
+    .option('--no-page', 'disable the web page')
     .option('--git <REPOSITORY>', 'apply the cluster files in this Git repository')
-    .option('--git-branch <BRANCH>', 'the branch; default main')
-    .option('--git-path <PATH>', 'a folder or file in the repository')
-    .option('--git-poll <DURATION>', 'how often to look for commits; default 30s')
+    .option('--git-branch <BRANCH>', 'branch to track; default main')
+    .option('--git-path <PATH>', 'directory or file in the repository')
+    .option('--git-poll <DURATION>', 'polling interval for new commits; default 30s')
     .option('--git-webhook [PORT]', 'listen for webhooks; default port 7703', port)
-    .option('--no-git-webhook', 'do not listen')
-    .option('--git-status <URL>', 'post the result of each commit to this address')
-    .option('--no-git-status', 'do not post it')
-    .option('--no-git', 'stop following a repository')
-    .option('--watch <DIR>', 'apply the cluster files in this folder, on every manager')
-    .option('--no-watch', 'stop watching a folder')
-    .option('--allow-images <PATTERNS>', 'images that files from Git or the folder may name')
-    .option('--allow-sources <PATTERNS>', 'volumes that they may restore from')
-    .option('--allow-secrets <PATTERNS>', 'Docker secrets that they may name; default: none')
-    .option('--move-swarm-lead', 'move the lead of the Swarm away from nodes with a primary')
-    .option('--no-move-swarm-lead', 'leave it where it is (default)')
-    .option('--metrics-port <PORT>', 'port of the metrics, or off; default 7701', portOrOff)
+    .option('--no-git-webhook', 'disable the webhook listener')
+    .option('--git-status <URL>', 'post the status of each commit to this URL')
+    .option('--no-git-status', 'do not post commit statuses')
+    .option('--no-git', 'stop tracking the Git repository')
+    .option(
+      '--watch <DIR>',
+      'apply the cluster files in this directory, which must exist on every manager',
+    )
+    .option('--no-watch', 'stop watching the directory')
+    .option(
+      '--allow-images <PATTERNS>',
+      'images allowed in cluster files from Git or the watched directory',
+    )
+    .option(
+      '--allow-sources <PATTERNS>',
+      'volumes that cluster files from Git or the watched directory may restore from',
+    )
+    .option(
+      '--allow-secrets <PATTERNS>',
+      'Docker secrets allowed in cluster files from Git or the watched directory; default: none',
+    )
+    .option('--move-swarm-lead', 'move Swarm leadership away from nodes that run a primary')
+    .option('--no-move-swarm-lead', 'do not move Swarm leadership (default)')
+    .option('--metrics-port <PORT>', 'metrics port, or off; default 7701', portOrOff)
     .addOption(
-      new Option('--log-level <LEVEL>', 'how much to log; default info').choices([
+      new Option('--log-level <LEVEL>', 'log level; default info').choices([
         'error',
         'warn',
         'info',
         'debug',
       ]),
     )
-    .option('--mtu <BYTES>', 'for networks that carry less than 1500 bytes', count);
+    .option('--mtu <BYTES>', 'MTU of the network between the nodes, if less than 1500', count);

@@ -22,6 +22,8 @@ export interface CliPorts {
   /** Name of the invoking user, recorded in the event history. */
   readonly user: string;
   readonly clock: CliClock;
+  /** Whether `--verbose` was given. `buildProgram` provides this function. */
+  readonly isVerbose?: () => boolean;
 }
 
 /** Access to a Swarm through a manager's Docker daemon and the leading operator. */

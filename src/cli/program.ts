@@ -31,14 +31,16 @@ import { type RestoreOptions } from './commands/restore';
 import { type SimulateOptions } from './commands/simulate';
 import { type StatusOptions } from './commands/status';
 import { type WhyOptions } from './commands/why';
+import { addVerboseOption, hasVerboseOption } from './verbose';
 
 type Finished = (code: ExitCode) => void;
 
 /** Builds the command-line parser. `finished` receives the exit code of the command that ran. */
-export function buildProgram(ports: CliPorts, finished: Finished): Command {
+export function buildProgram(basePorts: CliPorts, finished: Finished): Command {
+  const ports: CliPorts = { ...basePorts, isVerbose: () => hasVerboseOption(program) };
   const program = new Command('pgswarm')
     .description(
-      'PostgreSQL high availability on Docker Swarm. A file names the servers of a cluster and its primary.',
+      'PostgreSQL high availability on Docker Swarm. Declare the servers and the primary of each cluster in a YAML file.',
     )
     .version(`pgswarm ${version()}`, '-V, --version')
     .exitOverride()
@@ -49,7 +51,7 @@ export function buildProgram(ports: CliPorts, finished: Finished): Command {
       writeErr: (text) => ports.output.note(text.trimEnd()),
       outputError: (text, write) => write(text.replace(/^error: /, 'pgswarm: ')),
     })
-    .helpCommand('help [COMMAND]', 'help for a command');
+    .helpCommand('help [COMMAND]', 'show help for a command');
   const commands = [
     ...fileCommands(ports, finished),
     ...lookingCommands(ports, finished),
@@ -60,10 +62,17 @@ export function buildProgram(ports: CliPorts, finished: Finished): Command {
     ...maintenanceCommands(ports, finished),
     ...installationCommands(ports, finished),
     describe('completion')
-      .addArgument(new Argument('<SHELL>', 'the shell').choices(['bash', 'zsh', 'fish']))
+      .addArgument(
+        new Argument('<SHELL>', 'shell to generate the script for').choices([
+          'bash',
+          'zsh',
+          'fish',
+        ]),
+      )
       .action((shell: Shell) => ports.output.print(lazy.completion().SCRIPTS[shell])),
     describe('version').action(() => ports.output.print(`pgswarm ${version()}`)),
   ];
+  commands.forEach(addVerboseOption);
   for (const command of commands) program.addCommand(command.copyInheritedSettings(program));
   program.addCommand(completing(ports, finished), { hidden: true });
   program.addHelpText('after', `\n${ENVIRONMENT}`);
@@ -71,11 +80,10 @@ export function buildProgram(ports: CliPorts, finished: Finished): Command {
 }
 
 const ENVIRONMENT = `Environment:
-  DOCKER_HOST, DOCKER_CONTEXT  a manager of the Swarm, as for docker itself
-  NO_COLOR                     no colour
+  DOCKER_HOST, DOCKER_CONTEXT  select the Swarm manager, as for docker
+  NO_COLOR                     disable coloured output
 
-Exit codes: 0 done, 1 refused or failed (the reason is on standard error),
-2 wrong usage.`;
+Exit codes: 0 success, 1 failure (see standard error), 2 invalid usage.`;
 
 /** The hidden completion command. The words after `--` are the command line typed so far. */
 const completing = (ports: CliPorts, finished: Finished): Command =>
@@ -93,8 +101,8 @@ function lookingCommands(ports: CliPorts, finished: Finished): Command[] {
     describe('status')
       .argument('[CLUSTER]', 'name of the cluster')
       .addOption(format('json', 'yaml'))
-      .option('-w, --watch', 'keep showing it, until Ctrl-C')
-      .option('--replication', 'show the position and the delay of every standby')
+      .option('-w, --watch', 'refresh the status until interrupted')
+      .option('--replication', 'show the WAL positions and replication lag of each standby')
       .action(async (cluster: string | undefined, options: StatusOptions) => {
         finished(await lazy.status().run(ports, cluster, options));
       }),
@@ -118,17 +126,17 @@ function lookingCommands(ports: CliPorts, finished: Finished): Command[] {
     describe('connect')
       .argument('<CLUSTER>', 'name of the cluster')
       .addOption(role())
-      .option('--with-password', 'include the owner’s password')
-      .option('--as <ROLE>', 'a role that the cluster file declares; default: the owner')
-      .option('--database <NAME>', 'another database')
+      .option('--with-password', "include the role's password")
+      .option('--as <ROLE>', 'connect as this role from the cluster file; default: the owner')
+      .option('--database <NAME>', 'database to connect to')
       .addOption(
-        new Option('--format <FORM>', 'as the client wants it; default: uri').choices(
+        new Option('--format <FORM>', 'format of the connection settings; default: uri').choices(
           Object.keys(FORMS),
         ),
       )
       .option('--secret <NAME>', 'store the URI in a Docker secret, for services in the Swarm')
-      .option('--ca', 'print what clients need for sslmode=verify-full')
-      .option('--direct', 'the servers themselves, even if there is an endpoint')
+      .option('--ca', 'print the CA certificate for sslmode=verify-full')
+      .option('--direct', 'connect directly to the servers, bypassing the endpoint')
       .action(async (cluster: string, options: ConnectOptions) => {
         finished(await lazy.connect().run(ports, cluster, options));
       }),
@@ -139,10 +147,18 @@ function tellingCommands(ports: CliPorts, finished: Finished): Command[] {
   return [
     describe('events')
       .argument('<CLUSTER>', 'name of the cluster')
-      .option('-n, --number <N>', 'how many; default 20, all with --since', count)
-      .option('--since <TIME>', 'since a duration (2h) or a time (2026-11-21T17:00:00Z)', since)
+      .option(
+        '-n, --number <N>',
+        'number of events to show; default 20, or all with --since',
+        count,
+      )
+      .option(
+        '--since <TIME>',
+        'show events newer than a duration (2h) or timestamp (2026-11-21T17:00:00Z)',
+        since,
+      )
       .option('-l, --long', 'show details, durations, and who applied the file')
-      .option('-w, --watch', 'keep showing new ones, until Ctrl-C')
+      .option('-w, --watch', 'print new events until interrupted')
       .addOption(format('json', 'yaml'))
       .action(async (cluster: string, options: EventsOptions) => {
         finished(await lazy.events().run(ports, cluster, options));
@@ -153,15 +169,18 @@ function tellingCommands(ports: CliPorts, finished: Finished): Command[] {
     backupsCommand(ports, finished),
     describe('logs')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('[SERVER]', 'only this server')
-      .option('-f, --follow', 'keep showing new ones, until Ctrl-C')
-      .option('--tail <N>', 'the last N lines of each server', count, 100)
+      .argument('[SERVER]', 'show only the log of this server')
+      .option('-f, --follow', 'print new log lines until interrupted')
+      .option('--tail <N>', 'number of recent lines to show per server', count, 100)
       .action(async (cluster: string, server: string | undefined, options: LogsOptions) => {
         finished(await lazy.logs().run(ports, cluster, server, options));
       }),
     describe('report')
       .argument('<CLUSTER>', 'name of the cluster')
-      .option('-o, --output <FILE>', 'name of the file; default: a name with the time, here')
+      .option(
+        '-o, --output <FILE>',
+        'output file; default: a timestamped file in the current directory',
+      )
       .action(async (cluster: string, options: ReportOptions) => {
         finished(await lazy.report().run(ports, cluster, options));
       }),
@@ -174,32 +193,39 @@ function actingCommands(ports: CliPorts, finished: Finished): Command[] {
   return [
     describe('psql')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('[ARGS...]', 'arguments for psql; put -- before options that pgswarm has, too')
+      .argument(
+        '[ARGS...]',
+        'arguments for psql; put -- before any that conflict with pgswarm options',
+      )
       .allowUnknownOption()
       .addOption(role())
-      .option('--preview', 'in the preview made by pgswarm restore --preview')
+      .option('--preview', 'connect to the copy created by pgswarm restore --preview')
       .addOption(
-        new Option('--superuser', 'as a superuser, also when all connections are in use').conflicts(
-          'preview',
-        ),
+        new Option(
+          '--superuser',
+          'connect as a superuser, even if all regular connections are in use',
+        ).conflicts('preview'),
       )
       .action(async (cluster: string, args: string[], options: PsqlOptions) => {
         finished(await lazy.psql().run(ports, cluster, args, options));
       }),
     describe('delete')
       .argument('<CLUSTER>', 'name of the cluster')
-      .option('--volumes', 'delete the data and archive volumes, too: all data is lost')
+      .option('--volumes', 'also delete the data and archive volumes; all data will be lost')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, options: DeleteOptions) => {
         finished(await lazy.delete().run(ports, cluster, options));
       }),
     describe('promote')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<SERVER>', 'the new primary')
-      .option('--accept-data-loss', 'promote it although it may lack commits')
-      .option('--primary-is-dead', 'you are sure that the old primary does not run any more')
+      .argument('<SERVER>', 'server to promote')
+      .option(
+        '--accept-data-loss',
+        'promote the server even if it may be missing committed transactions',
+      )
+      .option('--primary-is-dead', 'confirm that the old primary is no longer running')
       .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'cancel if it is not done by then', seconds, 60)
+      .option('--wait <SECONDS>', 'withdraw the request after this timeout', seconds, 60)
       .action(async (cluster: string, server: string, options: PromoteOptions) => {
         finished(await lazy.promote().run(ports, cluster, server, options));
       }),
@@ -222,41 +248,42 @@ function maintenanceCommands(ports: CliPorts, finished: Finished): Command[] {
       }),
     describe('password')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<ROLE>', 'the owner, or another role of the cluster file')
+      .argument('<ROLE>', 'the database owner, or another role declared in the cluster file')
       .addOption(
-        new Option('--rotate', 'make a new password; the one from before still works').conflicts(
-          'finish',
-        ),
+        new Option(
+          '--rotate',
+          'generate a new password; the previous password remains valid',
+        ).conflicts('finish'),
       )
-      .option('--finish', 'end the one from before')
+      .option('--finish', 'revoke the previous password')
       .action(async (cluster: string, name: string, options: PasswordOptions) => {
         finished(await lazy.password().run(ports, cluster, name, options));
       }),
     describe('fence')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<SERVER>', 'the server')
+      .argument('<SERVER>', 'server to fence')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: FenceOptions) => {
         finished(await lazy.fence().fence(ports, cluster, server, options));
       }),
     describe('unfence')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<SERVER>', 'the server')
+      .argument('<SERVER>', 'server to unfence')
       .action(async (cluster: string, server: string) => {
         finished(await lazy.fence().unfence(ports, cluster, server));
       }),
     describe('restart')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('[SERVER]', 'only this server')
+      .argument('[SERVER]', 'restart only this server')
       .option('--wait <SECONDS>', 'how long to wait', seconds, 600)
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
         finished(await lazy.restart().run(ports, cluster, server, options));
       }),
     describe('reclone')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<SERVER>', 'the standby')
-      .option('--replace-data', 'replace the data that it has')
-      .option('--cancel', 'keep the present data')
+      .argument('<SERVER>', 'standby to reclone')
+      .option('--replace-data', "replace the standby's existing data")
+      .option('--cancel', 'cancel the reclone and keep the existing data')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: RecloneOptions) => {
         finished(await lazy.reclone().run(ports, cluster, server, options));
@@ -271,9 +298,9 @@ function archiveCommands(ports: CliPorts, finished: Finished): Command[] {
     describe('archive')
       .addArgument(new Argument('<ACTION>', 'pause or resume').choices(['pause', 'resume']))
       .argument('<CLUSTER>', 'name of the cluster')
-      .option('--server <SERVER>', 'only on this server')
+      .option('--server <SERVER>', 'pause or resume archiving only on this server')
       .addOption(
-        new Option('--for <DURATION>', 'how long, at most 24h')
+        new Option('--for <DURATION>', 'duration of the pause, at most 24h')
           .argParser(duration)
           .default(30 * 60_000, '30m'),
       )
@@ -282,29 +309,29 @@ function archiveCommands(ports: CliPorts, finished: Finished): Command[] {
       }),
     describe('backup')
       .argument('<CLUSTER>', 'name of the cluster')
-      .option('--server <SERVER>', 'the server that takes the backup')
+      .option('--server <SERVER>', 'server to take the backup on')
       .addOption(
         new Option(
           '--method <METHOD>',
-          'base: pg_basebackup; dump: pg_dump of every database; snapshot: a copy by the file system',
+          'base: pg_basebackup; dump: pg_dump of every database; snapshot: file system snapshot',
         )
           .choices(['base', 'dump', 'snapshot'])
           .default('base'),
       )
-      .option('--incremental', 'only what has changed since the last backup there')
-      .option('--plain', 'store the data directory as it is, without compression')
-      .option('--max-rate <SIZE>', 'read at most this much per second, such as 50MB', size)
+      .option('--incremental', "back up only the changes since the server's last backup")
+      .option('--plain', 'store an uncompressed copy of the data directory')
+      .option('--max-rate <SIZE>', 'maximum read rate per second, such as 50MB', size)
       .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
-      .option('--cancel', 'cancel the one that is running')
+      .option('--cancel', 'cancel the running backup')
       .action(async (cluster: string, options: BackupOptions) => {
         finished(await lazy.backup().backup(ports, cluster, options));
       }),
     describe('drill')
       .argument('<CLUSTER>', 'name of the cluster')
-      .option('--server <SERVER>', 'the server that does the test')
+      .option('--server <SERVER>', 'server to run the restore drill on')
       .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
-      .option('--remote', 'fetch backup and WAL from off site, as if every node was lost')
-      .option('--cancel', 'cancel the one that is running')
+      .option('--remote', 'restore from the off-site store, as if all nodes were lost')
+      .option('--cancel', 'cancel the running restore drill')
       .action(async (cluster: string, options: DrillOptions) => {
         finished(await lazy.drill().run(ports, cluster, options));
       }),
@@ -315,10 +342,10 @@ function restoreCommands(ports: CliPorts, finished: Finished): Command[] {
   return [
     withTargetOptions(describe('restore').argument('<CLUSTER>', 'name of the cluster'))
       .option('--accept', 'keep the restored data')
-      .option('--undo', 'return to the data from before the restore')
-      .option('--preview', 'restore a copy to look at; the cluster is not touched')
-      .option('--server <SERVER>', 'with --preview: the server that has the copy')
-      .option('--end-preview', 'delete the copy')
+      .option('--undo', 'discard the restored data and return to the previous data')
+      .option('--preview', 'restore a temporary copy for inspection without changing the cluster')
+      .option('--server <SERVER>', 'with --preview: server to create the copy on')
+      .option('--end-preview', 'delete the preview')
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
       .action(async (cluster: string, options: RestoreOptions) => {
@@ -326,8 +353,8 @@ function restoreCommands(ports: CliPorts, finished: Finished): Command[] {
       }),
     describe('load')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<BACKUP>', 'id of the dump; see pgswarm backups')
-      .option('--database <NAME>', 'name of the database; default: the one in the cluster file')
+      .argument('<BACKUP>', 'ID of the dump; see pgswarm backups')
+      .option('--database <NAME>', 'database to load; default: spec.postgres.database')
       .option('--replace', 'replace an existing database')
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)

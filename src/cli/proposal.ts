@@ -51,7 +51,7 @@ const CLOCKS_DIFFER_MS = 2000;
 function overtaken(file: string, { appliedAt, source }: SpecRecord): readonly Consequence[] {
   const saved = file === '-' ? undefined : statSync(file, { throwIfNoEntry: false })?.mtime;
   if (saved === undefined || saved.getTime() + CLOCKS_DIFFER_MS >= Date.parse(appliedAt)) return [];
-  const text = `${file} is older than what is in force, which ${sourceText(source)} brought at ${appliedAt}: it may undo that change. Get the newer file first, or say which generation you replace (--if-generation)`;
+  const text = `${file} is older than the current spec, which came from ${sourceText(source)} at ${appliedAt}, and may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
   return [{ isFinal: false, text }];
 }
 
@@ -105,7 +105,7 @@ export function consequenceLines(
   paint: Paint,
 ): readonly string[] {
   const lines = consequences.map(({ isFinal, text }) => {
-    const title = isFinal ? paint('bad', 'cannot be undone:') : paint('warn', 'mind:');
+    const title = isFinal ? paint('bad', 'cannot be undone:') : paint('warn', 'warning:');
     return `  ${fold(`${title} ${text}`, 4).trimStart()}`;
   });
   return lines.length === 0 ? [] : ['', ...lines];

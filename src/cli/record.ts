@@ -34,7 +34,7 @@ export async function fileWish(ports: CliPorts, cluster: string, wish: Wish): Pr
   const granted = await withoutRace(async () => {
     const record = await readState(store, cluster);
     if (record === null) {
-      throw refusal('NoRecord', `No operator has seen the cluster ${cluster} yet.`);
+      throw refusal('NoRecord', `The operator has not processed cluster ${cluster} yet.`);
     }
     const before = record.value;
     const after = wish.grant(before);
@@ -63,7 +63,10 @@ async function withoutRace<T>(write: () => Promise<T>): Promise<T> {
     } catch (error) {
       if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
       if (attempt < ATTEMPTS_MAX) continue;
-      throw refusal('Stale', 'The cluster’s record is written all the time: try again.');
+      throw refusal(
+        'Stale',
+        'Could not update the cluster state because of concurrent changes. Try again.',
+      );
     }
   }
 }

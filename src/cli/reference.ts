@@ -11,11 +11,11 @@ export function renderCliReference(): string {
   const program = buildProgram(NOWHERE, () => undefined);
   const commands = program.commands.filter((command) => command.name() in COMMANDS);
   return [
-    '# The command line',
+    '# Command-line reference',
     '<!-- Generated from src/cli/program.ts by `npm run generate`; do not edit. -->',
     program.description(),
     commandTable(commands),
-    'Docker is found as the `docker` command finds it: `DOCKER_HOST`, else `DOCKER_CONTEXT`, else the current context; it must be a manager of the Swarm. `NO_COLOR` turns colour off. Exit codes: 0 done, 1 refused or failed, with the reason on standard error, 2 wrong usage; `psql` passes on its own.',
+    'pgswarm selects a Docker daemon in the same order as `docker`: `DOCKER_HOST`, then `DOCKER_CONTEXT`, then the current context. The daemon must be a Swarm manager. Set `NO_COLOR` to disable coloured output. The exit code is 0 on success, 1 on failure (with the reason on standard error) and 2 for invalid usage. `pgswarm psql` returns the exit code of psql.',
     ...commands.map(section),
     '',
   ].join('\n\n');
@@ -27,7 +27,7 @@ const cell = (text: string): string => text.replaceAll('|', '\\|');
 
 function commandTable(commands: readonly Command[]): string {
   const rows = commands.map((each) => [`[${each.name()}](#${each.name()})`, each.summary()]);
-  return table([['command', 'for'], ['---', '---'], ...rows]);
+  return table([['command', 'purpose'], ['---', '---'], ...rows]);
 }
 
 function section(command: Command): string {
@@ -80,7 +80,7 @@ export const NOWHERE: CliPorts = {
     paint: plain,
   },
   connect: () => {
-    throw refusal('NoSwarm', 'There is no Swarm here.');
+    throw refusal('NoSwarm', 'Cannot connect to a Swarm while generating the command reference.');
   },
   signal: new AbortController().signal,
   now: () => new Date(0),

@@ -10,14 +10,14 @@ export interface TargetOptions extends Omit<TargetDocument, 'action'> {
 
 export const withTargetOptions = (command: Command): Command =>
   command
-    .option('--time <TIME>', 'everything committed by then, such as 2026-11-21T17:14:59Z')
-    .option('--lsn <LSN>', 'up to a WAL position')
-    .option('--xid <ID>', 'up to a transaction')
-    .option('--name <NAME>', 'up to a restore point, made by pg_create_restore_point()')
-    .option('--immediate', 'the backup, without the WAL after it')
-    .option('--latest', 'all WAL')
-    .option('--exclusive', 'stop just before the point')
-    .option('--timeline <ID>', 'follow this timeline instead of the newest')
+    .option('--time <TIME>', 'recover to this timestamp, such as 2026-11-21T17:14:59Z')
+    .option('--lsn <LSN>', 'recover to this LSN')
+    .option('--xid <ID>', 'recover to this transaction ID')
+    .option('--name <NAME>', 'recover to a restore point created with pg_create_restore_point()')
+    .option('--immediate', 'stop recovery as soon as the backup is consistent')
+    .option('--latest', 'replay all available WAL')
+    .option('--exclusive', 'stop just before the recovery target')
+    .option('--timeline <ID>', 'recover along this timeline instead of the latest')
     .option('--backup <ID>', 'start from this backup');
 
 /**
@@ -31,5 +31,5 @@ export function targetOf(options: TargetOptions): RestoreTarget {
   const parsed = parseTarget({ ...point, action: 'promote' }, '');
   if (parsed.kind === 'target') return parsed.target;
   const words = parsed.findings.map(({ message, hint }) => `${message}: ${hint}`).join('; ');
-  throw refusal('TargetInvalid', `The point is not clear: ${words}`);
+  throw refusal('TargetInvalid', `Invalid recovery target: ${words}`);
 }

@@ -11,7 +11,7 @@ export function serverNamed({ cluster, servers }: Spec, name: string): ServerSpe
   const names = servers.map((each) => each.name);
   const meant = nearest(name, names);
   const question = meant === null ? '' : ` Did you mean ${meant}?`;
-  const sentence = `The cluster ${cluster} has no server ${name}.${question} It has: ${names.join(', ')}.`;
+  const sentence = `Cluster ${cluster} has no server named ${name}.${question} Available servers: ${names.join(', ')}.`;
   throw refusal('UnknownServer', sentence);
 }
 
@@ -27,5 +27,5 @@ export function whyCommitsWait(
   );
   return left.length >= synchronous.number
     ? null
-    : `Every commit must be on ${synchronous.number} standbys, and without ${server} there are ${left.length}: all writes wait`;
+    : `Synchronous replication requires ${synchronous.number} standby${synchronous.number === 1 ? '' : 's'}, but ${left.length} would remain without ${server}. All writes will block`;
 }

@@ -4,12 +4,13 @@ import { isServing, unmetRequirement, type Condition, type Status } from '../cor
 import { loadCluster, type Known } from './cluster';
 import { DONE, refusal, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
+import { formatRuleSuffix } from './verbose';
 import { createProgress } from './text/progress';
 
 export interface Goal {
   readonly cluster: string;
   readonly seconds: number;
-  /** The start of the timeout message, for example `orders is not ready`. */
+  /** Completes "Timed out waiting for …", for example `orders to become ready`. */
   readonly missed: string;
   readonly isReached: (known: Known) => boolean;
   /** Returns a problem that waiting cannot resolve, or null to keep waiting. */
@@ -34,11 +35,11 @@ export async function waitFor(ports: CliPorts, goal: Goal): Promise<Known> {
     const refused = seen.known === null ? null : goal.refused(seen.known);
     if (refused !== null) throw refusal(refused.reason, `${goal.cluster}: ${refused.message}`);
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
-      const text = `${goal.missed} after ${goal.seconds} s: ${seen.sentence}`;
+      const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${seen.sentence}`;
       throw refusal('NotReachedInTime', text);
     }
     if (!(await ports.clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', 'No longer waiting');
+      throw refusal('Interrupted', 'Interrupted');
     }
   }
 }
@@ -56,7 +57,10 @@ async function look(ports: CliPorts, cluster: string): Promise<Seen> {
     const { rule, because } = known.status.decision;
     // A condition can lack evidence while the operator has nothing to do.
     const unmet = rule === 'steady' ? unmetRequirement(known.status) : undefined;
-    return { known, sentence: known.silence ?? unmet?.message ?? `${because} (${rule})` };
+    return {
+      known,
+      sentence: known.silence ?? unmet?.message ?? because + formatRuleSuffix(ports, rule),
+    };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
     return { known: null, sentence: messageOf(error) };
@@ -86,7 +90,7 @@ export async function waitUntilReady(ports: CliPorts, wait: Wait): Promise<ExitC
     const { status } = await waitFor(ports, {
       cluster,
       seconds,
-      missed: `${cluster} is not ready`,
+      missed: `${cluster} to become ready`,
       isReached: (known) => lasts(isReady(known.status, generation)),
       refused: ({ status }) =>
         patience(refusedCondition(status), stateOf(status, status.declaredPrimary)),
@@ -101,13 +105,13 @@ export async function waitUntilReady(ports: CliPorts, wait: Wait): Promise<ExitC
 export function goesOn(error: unknown, cluster: string): unknown {
   if (!(error instanceof OperatingError)) return error;
   if (error.code !== 'NotReachedInTime' && error.code !== 'Interrupted') return error;
-  const sentence = `${error.message}. The operator goes on; see pgswarm why ${cluster}`;
+  const sentence = `${error.message}. The operation continues in the background. See: pgswarm why ${cluster}`;
   return refusal(error.code, sentence);
 }
 
 function ready({ output }: CliPorts, { cluster, primary, servers }: Status): ExitCode {
   const count = servers.length - 1;
-  const standbys = count === 1 ? '1 standby streams' : `${count} standbys stream`;
+  const standbys = count === 1 ? '1 standby streaming' : `${count} standbys streaming`;
   const others = count === 0 ? '' : `, ${standbys}`;
   output.print(`${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`);
   return DONE;

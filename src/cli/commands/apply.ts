@@ -39,13 +39,13 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
   const { file: files } = options;
   if (options.watch === true) {
     if (files.includes('-')) {
-      throw refusal('NotAFile', 'Standard input cannot be watched: name a file.');
+      throw refusal('NotAFile', 'Cannot watch standard input. Specify a file with -f.');
     }
     await Promise.all(files.map((file) => watch(ports, options, file)));
     return DONE;
   }
   if (files.length > 1 && options.ifGeneration !== undefined) {
-    throw refusal('OneFileOnly', 'A generation is that of one cluster: apply one file at a time.');
+    throw refusal('OneFileOnly', '--if-generation can only be used with a single cluster file.');
   }
   // Validate all files before applying any of them.
   if (files.length > 1 && !areSound(ports, files)) return FAILED;
@@ -70,7 +70,7 @@ function areSound(ports: CliPorts, files: readonly string[]): boolean {
     .map((file) => checkFile(file, []))
     .filter(({ findings }) => hasErrors(findings));
   for (const each of faulty) showFindings(ports.output, each);
-  if (faulty.length > 0) ports.output.note('Nothing has been applied.');
+  if (faulty.length > 0) ports.output.note('No files were applied.');
   return faulty.length === 0;
 }
 
@@ -114,7 +114,7 @@ async function apply(
   requireGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
   if (options.dryRun === true) {
     show(ports, proposal, { outcome: proposal.outcome, generation: proposal.record.generation });
-    ports.output.print('This was a dry run: nothing has been written.');
+    ports.output.print('Dry run: no changes were made.');
     return 'dry run';
   }
   const { spec, document, source, appliedAt } = proposal.record;
@@ -141,11 +141,11 @@ async function finish(
   applied: Applied,
 ): Promise<ExitCode> {
   if (wait === undefined) {
-    ports.output.note(`See what becomes of it: pgswarm status ${applied.cluster}`);
+    ports.output.note(`Check progress with: pgswarm status ${applied.cluster}`);
     return DONE;
   }
   if ((await ports.connect().operatorImage()) === null) {
-    const sentence = `${applied.cluster} is applied, and nobody is there to create it: pgswarm is not installed in this Swarm. Run pgswarm install`;
+    const sentence = `The spec of ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
     throw refusal('NotInstalled', sentence);
   }
   return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });

@@ -26,22 +26,20 @@ export async function pause(
   const length = formatDuration(forMs);
   if (forMs === 0 || forMs > ARCHIVE_PAUSE_MAX_MS) {
     const most = formatDuration(ARCHIVE_PAUSE_MAX_MS);
-    throw refusal('PauseLength', `Archiving is paused for more than 0s and at most ${most}.`);
+    throw refusal('PauseLength', `The pause duration must be greater than 0s and at most ${most}.`);
   }
   const { user: by, output } = ports;
   const until = new Date(ports.now().getTime() + forMs).toISOString();
   await fileWish(ports, cluster, {
     verb: 'archive',
-    message: `${by} pauses archiving on ${servers.join(', ')} for ${length}`,
+    message: `${by} paused archiving on ${servers.join(', ')} for ${length}`,
     grant: (state) => archivePaused(state, servers, { until, by }),
   });
   output.print(`Archiving is paused on ${servers.join(', ')} for ${length}, until ${until}.`);
   output.print(
-    'WAL waits in the data volume, and needs disk space there. Nothing can be restored to a',
+    'WAL accumulates on the data volume and is unavailable for recovery until archived.',
   );
-  output.print(
-    `point in that time until it is archived. End it: pgswarm archive resume ${cluster}`,
-  );
+  output.print(`Resume archiving early with: pgswarm archive resume ${cluster}`);
   return DONE;
 }
 
@@ -53,14 +51,14 @@ export async function resume(
   await serversMeant(ports, cluster, server);
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'archive',
-    message: `${ports.user} lets archiving go on${server === undefined ? '' : ` on ${server}`}`,
+    message: `${ports.user} resumed archiving${server === undefined ? '' : ` on ${server}`}`,
     grant: (state) =>
       archiveResumed(state, server === undefined ? Object.keys(state.archivePauses) : [server]),
   });
   ports.output.print(
     before === after
-      ? 'Archiving is not paused: there is nothing to end.'
-      : `Archiving goes on. See: pgswarm status ${cluster}`,
+      ? 'Archiving is not paused.'
+      : `Archiving resumed. See: pgswarm status ${cluster}`,
   );
   return DONE;
 }

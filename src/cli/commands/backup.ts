@@ -47,7 +47,7 @@ export async function backup(
   }
   await fileWish(ports, cluster, {
     verb: 'backup',
-    message: `${ports.user} asks for a ${request.method} backup`,
+    message: `${ports.user} requested a ${request.method} backup`,
     grant: (state) => {
       refuseUnfit(state);
       return backupRequested(state, request);
@@ -55,9 +55,9 @@ export async function backup(
   });
   const result = await waitUntilEnded(ports, cluster, request, options.wait);
   if (result.problem !== null) {
-    throw refusal('BackupFailed', `Backup ${result.id}: ${result.problem}`);
+    throw refusal('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
   }
-  ports.output.print(`Backup ${result.id} is complete on ${result.server}, and verified.`);
+  ports.output.print(`Backup ${result.id} completed on ${result.server} and passed verification.`);
   ports.output.print(`See: pgswarm backups ${cluster}`);
   return DONE;
 }
@@ -66,7 +66,7 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const at = ports.now().toISOString();
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'backup',
-    message: `${ports.user} calls the backup off`,
+    message: `${ports.user} cancelled the backup`,
     grant: (state) => {
       if (state.backup === null) return state;
       const { begun } = state.backup;
@@ -78,8 +78,8 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   });
   ports.output.print(
     before === after
-      ? 'No backup is under way.'
-      : 'The backup is called off; nothing of it is kept.',
+      ? 'No backup is in progress.'
+      : 'Backup cancelled. Its partial files will be removed.',
   );
   return DONE;
 }
@@ -87,12 +87,18 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
 function refuseUnfit({ cluster, primary, paused, backup: before }: ClusterState): void {
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   if (before !== null) {
-    const since = `asked for by ${before.request.by} at ${before.request.at}`;
-    const end = `End it: pgswarm backup ${cluster} --cancel`;
-    throw refusal('BackupUnderWay', `A backup of ${cluster} is under way, ${since}. ${end}`);
+    const since = `requested by ${before.request.by} at ${before.request.at}`;
+    const end = `Cancel it with: pgswarm backup ${cluster} --cancel`;
+    throw refusal(
+      'BackupUnderWay',
+      `A backup of ${cluster} is already in progress (${since}). ${end}`,
+    );
   }
 }
 
@@ -106,13 +112,13 @@ async function waitUntilEnded(
     const { view } = await waitFor(ports, {
       cluster,
       seconds,
-      missed: 'the backup is not complete',
+      missed: 'the backup to complete',
       isReached: ({ view: { state } }) => state.backup?.request.at !== at,
       refused: () => null,
     });
     const { lastBackup } = view.state;
     if (lastBackup !== null) return lastBackup;
-    throw refusal('BackupUnknown', 'The record says nothing of how the backup has ended.');
+    throw refusal('BackupUnknown', 'Could not find the result of the backup in the cluster state.');
   } catch (error) {
     throw goesOn(error, cluster);
   }
@@ -141,7 +147,7 @@ export function backupsText(status: Status, now: Date): string {
     ...(backupUnderWay === null ? [] : ['', fold(backupUnderWay, 0)]),
   ];
   if (known.length === 0) {
-    const words = `There is no backup of ${cluster}. Take one: pgswarm backup ${cluster}`;
+    const words = `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`;
     return [words, ...below].join('\n');
   }
   const rows = known.map((each) => [
@@ -159,7 +165,11 @@ export function backupsText(status: Status, now: Date): string {
     retention === null ? [] : [fold(`${id} ${retention}`, 2)],
   );
   const remarks = known.flatMap((each) => remarksOn(each).map((words) => fold(words, 2)));
-  const notes = [...remarks, ...fates];
+  // Verification errors can span several lines, so they are printed below the table.
+  const problems = known.flatMap(({ id, problem }) =>
+    problem === null ? [] : [fold(`${id} failed verification ${problem}`, 2)],
+  );
+  const notes = [...problems, ...remarks, ...fates];
   return [table(head, rows), ...(notes.length === 0 ? [] : ['', ...notes]), ...below].join('\n');
 }
 
@@ -184,6 +194,6 @@ function schedulesText(schedules: readonly ScheduleStatus[]): string {
 }
 
 function verdictOf({ problem, verifiedAt }: BackupStatus, now: Date): string {
-  if (problem !== null) return problem;
+  if (problem !== null) return 'failed';
   return verifiedAt === null ? 'not yet' : `${ago(verifiedAt, now)} ago`;
 }

@@ -50,7 +50,7 @@ export async function run(
   const late = view.spec.servers.filter(isDelayed).map(({ name }) => name);
   const hosts = hostsOf(status, { role: options.role, late });
   if (hosts.length === 0) {
-    const sentence = `None of the nodes of ${cluster} is known to the Swarm: see pgswarm why ${cluster}.`;
+    const sentence = `Could not determine an address for ${cluster}: none of its nodes was found in the Swarm. See: pgswarm why ${cluster}`;
     throw refusal('NoAddress', sentence);
   }
   const password =
@@ -63,7 +63,8 @@ export async function run(
       ? FORMS[format]({ ...parts, hosts, isOneAddress: false })
       : FORMS[format]({ ...parts, hosts: [endpoint], isOneAddress: true }),
   );
-  if (others.length > 0) ports.output.note(`The same leads there: ${others.join(', ')}`);
+  if (others.length > 0)
+    ports.output.note(`The endpoint is also available at: ${others.join(', ')}`);
   return DONE;
 }
 
@@ -85,7 +86,7 @@ async function keepInSecret(
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
     const field = role === 'rw' ? 'endpoint' : 'endpoint.readOnlyPort';
-    const sentence = `Services in the Swarm reach ${cluster} by its endpoint, and it has none: add \`spec.${field}\` to its file.`;
+    const sentence = `Could not create the secret: Swarm services connect through an endpoint, and ${cluster} has no matching endpoint port. Add \`spec.${field}\` to the cluster file.`;
     throw refusal('NoEndpoint', sentence);
   }
   const password = await passwordOf(ports, cluster, as);
@@ -152,7 +153,7 @@ async function passwordOf(
     operator.credentials(cluster, role),
   );
   if (isChanged !== true) return password;
-  const sentence = `pgswarm does not know the password of ${owner}: it was set with ALTER ROLE, or is in a Docker secret. Without --with-password this command prints the URI for it.`;
+  const sentence = `pgswarm does not know the password of ${owner} because it was set with ALTER ROLE or comes from a Docker secret. Omit --with-password to print the URI without it.`;
   throw refusal('PasswordChanged', sentence);
 }
 

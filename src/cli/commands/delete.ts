@@ -31,7 +31,10 @@ export async function run(
   const { store } = ports.connect();
   const known = await loadCluster(ports, cluster);
   if (known.view.state.paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   const removeVolumes = options.volumes === true;
   if (removeVolumes) await refuseMounted(store, known);
@@ -39,20 +42,21 @@ export async function run(
   const network = applicationNetworkName(cluster);
   if (options.yes !== true) {
     const users = (await access.attachedTo(network)) ?? [];
-    const served = users.length === 0 ? '' : ` These services use it: ${users.join(', ')}.`;
+    const served =
+      users.length === 0 ? '' : ` The following services use the cluster: ${users.join(', ')}.`;
     await confirm(ports, { warning: warningOf(known, removeVolumes) + served, word: cluster });
   }
   await askLeader(ports, async () => {
     await mark(ports, await readSpec(store, cluster), removeVolumes);
   });
   await waitUntilGone(ports, cluster);
-  ports.output.print(`${cluster} is deleted.`);
+  ports.output.print(`Cluster ${cluster} deleted.`);
   ports.output.print(farewell(known, removeVolumes));
   const users = await access.attachedTo(network);
   if (users !== null) {
     const who = users.length === 0 ? 'containers' : users.join(', ');
     ports.output.print(
-      `The network ${network} stays while ${who} use it: docker network rm ${network}`,
+      `Network ${network} was kept because it is in use by ${who}. Remove it later with: docker network rm ${network}`,
     );
   }
   return DONE;
@@ -67,8 +71,8 @@ async function refuseMounted(store: Store, { view: { spec } }: Known): Promise<v
   for (const name of await clusterNames(store)) {
     const volume = (await readSpec(store, name)).value.spec.bootstrap?.restore.volume;
     if (name === spec.cluster || volume === undefined || !archives.includes(volume)) continue;
-    const advice = `take \`bootstrap\` out of its file and apply that, or delete ${spec.cluster} without --volumes`;
-    const text = `The volume ${volume} cannot be removed: ${name}, which was restored from it, still has it mounted; ${advice}.`;
+    const advice = `Remove \`bootstrap\` from the cluster file of ${name} and apply it, or delete ${spec.cluster} without --volumes`;
+    const text = `Cannot remove volume ${volume}: cluster ${name} was restored from it and still mounts it. ${advice}.`;
     throw refusal('VolumeInUse', text);
   }
 }
@@ -78,9 +82,9 @@ function warningOf({ view, status }: Known, removeVolumes: boolean): string {
   const isShared = view.spec.sharedStorage !== undefined;
   const fate = removeVolumes
     ? isShared
-      ? 'Its archive is removed: nothing can bring that back. The data on the shared storage stays.'
-      : 'All its data and its archive are removed: nothing can bring them back.'
-    : 'Its volumes are kept.';
+      ? 'Its archive will be permanently deleted. The data on shared storage will be kept.'
+      : 'All of its data and its archive will be permanently deleted.'
+    : 'Its volumes will be kept.';
   return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${fate}`;
 }
 
@@ -95,7 +99,10 @@ async function mark(
     await ports.connect().store.update(record, { ...record.value, deletion: { removeVolumes } });
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
-    throw refusal('Stale', 'The spec was changed at the same time: look at it, and delete again.');
+    throw refusal(
+      'Stale',
+      'Could not delete the cluster: its spec was changed concurrently. Review the change and retry.',
+    );
   }
 }
 
@@ -112,17 +119,17 @@ async function waitUntilGone(ports: CliPorts, cluster: string): Promise<void> {
     if (record === null) return;
     const { deletion, source } = record.value;
     if (deletion === null) {
-      const text = `${cluster} was deleted, and has been made again by ${sourceText(source)}. Take its file away there, and delete it again.`;
+      const text = `Cluster ${cluster} was deleted but then recreated by ${sourceText(source)}. Remove the cluster file from that source, then delete the cluster again.`;
       throw refusal('MadeAgain', text);
     }
     const sentence = await nextStep(ports, cluster);
     if (sentence !== null) show(sentence);
     if (ports.clock.monotonicMs() - startedMs > WAIT_SECONDS * 1000) {
-      const text = `${cluster} is not gone after ${WAIT_SECONDS} s: ${sentence ?? ''}. The operator goes on.`;
+      const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence ?? ''}. Deletion continues in the background.`;
       throw refusal('NotGoneInTime', text);
     }
     if (!(await ports.clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', 'No longer waiting; the operator goes on with the deletion.');
+      throw refusal('Interrupted', 'Interrupted. Deletion continues in the background.');
     }
   }
 }
@@ -157,7 +164,7 @@ function farewell({ view }: Known, areRemoved: boolean): string {
       (server) => `  on ${server.nodeName ?? 'its node'}: docker volume rm ${volumesOf(server)}`,
     );
   return [
-    ...(gone.length === 0 ? [] : ['These volumes are gone:', ...gone]),
+    ...(gone.length === 0 ? [] : ['Removed volumes:', ...gone]),
     ...(kept.length === 0
       ? []
       : [
@@ -165,9 +172,9 @@ function farewell({ view }: Known, areRemoved: boolean): string {
           ...kept,
           ADVICE,
         ]),
-    ...(sharedStorage === undefined ? [] : [`The data is on the shared storage still: ${folder}`]),
+    ...(sharedStorage === undefined ? [] : [`The data remains on shared storage in ${folder}`]),
   ].join('\n');
 }
 
 const ADVICE =
-  'Those commands remove them for good; applying the same file again goes on with the data.';
+  'Run these commands to delete the volumes permanently, or reapply the cluster file to reuse them.';

@@ -72,5 +72,5 @@ function textOf(findings: readonly DoctorFinding[], { paint }: Output): string {
       ...(remedy === null ? [] : [foldAround(`→ ${remedy}`)]),
     ].join('\n'),
   );
-  return [...(isWell ? [paint('good', 'All is well.')] : []), ...blocks].join('\n\n');
+  return [...(isWell ? [paint('good', 'No problems found.')] : []), ...blocks].join('\n\n');
 }

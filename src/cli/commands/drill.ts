@@ -33,7 +33,7 @@ export async function run(
   if (server !== undefined) serverNamed(spec, server);
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;
   if (isRemote && spec.archive.remote === undefined) {
-    const words = `${cluster} has no copies off site: the file names no place for them (archive.remote)`;
+    const words = `Cannot run an off-site restore drill: spec.archive.remote is not set for ${cluster}.`;
     throw refusal('RemoteMissing', words);
   }
   const request: TrialRequest = {
@@ -47,7 +47,7 @@ export async function run(
   };
   const { before } = await fileWish(ports, cluster, {
     verb: 'drill',
-    message: `${ports.user} asks for a restore test`,
+    message: `${ports.user} requested a restore drill`,
     grant: (state) => {
       refuseUnfit(state);
       return trialRequested(state, request);
@@ -59,9 +59,10 @@ export async function run(
 
 function printResult(ports: CliPorts, result: TrialResult, isRemote: boolean): ExitCode {
   const { problem, server: on } = result;
-  if (problem !== null) throw refusal(problem.reason, `Restore test on ${on}: ${problem.message}`);
+  if (problem !== null)
+    throw refusal(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
   ports.output.print(
-    `The data can be had back${isRemote ? ' from off site' : ''}: restored on ${on} ${outcomeText(result)}.`,
+    `${isRemote ? 'Off-site restore' : 'Restore'} drill passed: restored on ${on} ${outcomeText(result)}.`,
   );
   if (result.damage !== undefined) ports.output.print(`Warning: ${result.damage.message}.`);
   return DONE;
@@ -74,7 +75,10 @@ function printResult(ports: CliPorts, result: TrialResult, isRemote: boolean): E
 export function refuseUnfit({ cluster, primary, paused, rehearsal }: ClusterState): void {
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   if (rehearsal === null) return;
   const { kind, by, at } = rehearsal.request;
@@ -82,21 +86,21 @@ export function refuseUnfit({ cluster, primary, paused, rehearsal }: ClusterStat
     kind === 'drill'
       ? `pgswarm drill ${cluster} --cancel`
       : `pgswarm restore ${cluster} --end-preview`;
-  const what = kind === 'drill' ? 'A restore test' : 'A preview';
-  const sentence = `${what} of ${cluster} is there already, asked for by ${by} at ${at}. End it: ${end}`;
+  const what = kind === 'drill' ? 'A restore drill' : 'A preview';
+  const sentence = `${what} of ${cluster} is already running (requested by ${by} at ${at}). Stop it with: ${end}`;
   throw refusal('RehearsalUnderWay', sentence);
 }
 
 async function callOff(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'drill',
-    message: `${ports.user} calls the restore test off`,
+    message: `${ports.user} cancelled the restore drill`,
     grant: (state) => (state.rehearsal?.request.kind === 'drill' ? trialCancelled(state) : state),
   });
   ports.output.print(
     before === after
-      ? 'No restore test is under way.'
-      : 'The restore test is called off; nothing of the copy is kept.',
+      ? 'No restore drill is in progress.'
+      : 'Restore drill cancelled. The temporary copy will be deleted.',
   );
   return DONE;
 }
@@ -111,13 +115,13 @@ async function untilEnded(
     const { view } = await waitFor(ports, {
       cluster,
       seconds,
-      missed: 'the restore test has not ended',
+      missed: 'the restore drill to complete',
       isReached: ({ view: { state } }) => state.rehearsal?.request.at !== at,
       refused: () => null,
     });
     const { lastDrill } = view.state;
     if (lastDrill !== null && lastDrill.id !== before?.id) return lastDrill;
-    throw refusal('DrillCalledOff', 'The restore test was called off.');
+    throw refusal('DrillCalledOff', 'The restore drill was cancelled.');
   } catch (error) {
     throw goesOn(error, cluster);
   }

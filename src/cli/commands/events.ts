@@ -29,22 +29,24 @@ export async function run(
 ): Promise<ExitCode> {
   const { output, clock, connect } = ports;
   await readSpec(connect().store, cluster);
-  const shown = new Set<string>();
   let since = sinceText(options.since, ports.now());
-  let entries = newest(await look(ports, cluster, since), options);
+  let entries = await look(ports, cluster, since);
   if (entries.length === 0) output.note(nothing(cluster, options.since !== undefined));
-  for (;;) {
-    const news = entries.filter((entry) => !shown.has(keyOfEntry(entry)));
-    for (const entry of news) shown.add(keyOfEntry(entry));
-    show(ports, news, options);
-    if (options.watch !== true || !(await clock.pause(WATCH_EVERY_MS))) return DONE;
+  show(ports, newest(entries, options), options);
+  // Include the entries that `--number` omitted, so that `--watch` does not report them as new.
+  const seenKeys = new Set(entries.map(keyOfEntry));
+  while (options.watch === true && (await clock.pause(WATCH_EVERY_MS))) {
     since = entries.at(-1)?.at ?? since;
     entries = await look(ports, cluster, since);
+    const added = entries.filter((entry) => !seenKeys.has(keyOfEntry(entry)));
+    for (const entry of added) seenKeys.add(keyOfEntry(entry));
+    show(ports, added, options);
   }
+  return DONE;
 }
 
 const nothing = (cluster: string, isBounded: boolean): string =>
-  `Nothing has happened to ${cluster} ${isBounded ? 'since then' : 'yet'}.`;
+  `No events for ${cluster} ${isBounded ? 'in this period' : 'yet'}.`;
 
 function sinceText(since: Since | undefined, now: Date): string | null {
   if (since === undefined) return null;
@@ -66,7 +68,10 @@ async function look(
   since: string | null,
 ): Promise<readonly HistoryEntry[]> {
   const { entries, silence } = await historyOf(ports, cluster, since);
-  if (silence !== null) ports.output.note(`Only what Swarm’s store still has: ${silence}`);
+  if (silence !== null)
+    ports.output.note(
+      `Showing only recent events because the full history is unavailable: ${silence}`,
+    );
   return entries;
 }
 
@@ -91,7 +96,7 @@ function entryText(entry: HistoryEntry, isLong: boolean, paint: Paint): string {
   const head = `${paint('dim', at)}  term ${term}  ${paint('dim', `[${rule}]`)}`;
   const facts = [
     ...(generation === undefined ? [] : [`generation ${generation} (${appliedBy ?? 'unknown'})`]),
-    ...(durationMs === undefined ? [] : [`done in ${formatDuration(durationMs)}`]),
+    ...(durationMs === undefined ? [] : [`completed in ${formatDuration(durationMs)}`]),
   ].join(', ');
   const details = isLong ? [facts, ...(evidence ?? [])].filter((line) => line !== '') : [];
   return [head, fold(message, 2), ...details.map((line) => paint('dim', fold(line, 4)))].join('\n');

@@ -27,7 +27,7 @@ export async function fence(
   if (warning !== null && options.yes !== true) await confirm(ports, { warning, word: server });
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'fence',
-    message: `${ports.user} wants PostgreSQL on ${server} to be kept stopped`,
+    message: `${ports.user} fenced ${server}`,
     grant: (record) => {
       refuseWhileChanging(record, server);
       return record.fenced.includes(server) ? record : serverFenced(record, server);
@@ -36,10 +36,10 @@ export async function fence(
   const { output } = ports;
   output.print(
     before === after
-      ? `${server} is kept stopped already.`
-      : `PostgreSQL on ${server} is stopped, and kept stopped.`,
+      ? `${server} is already fenced.`
+      : `${server} is fenced: PostgreSQL will be stopped and will not restart.`,
   );
-  output.print(`End it: pgswarm unfence ${cluster} ${server}`);
+  output.print(`Undo with: pgswarm unfence ${cluster} ${server}`);
   return DONE;
 }
 
@@ -52,13 +52,13 @@ export async function unfence(ports: CliPorts, cluster: string, server: string):
   if (!fenced.includes(server)) serverNamed(spec, server);
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'unfence',
-    message: `${ports.user} lets PostgreSQL on ${server} run again`,
+    message: `${ports.user} unfenced ${server}`,
     grant: (state) => (state.fenced.includes(server) ? serverUnfenced(state, server) : state),
   });
   ports.output.print(
     before === after
-      ? `${server} is not kept stopped: there is nothing to end.`
-      : `PostgreSQL on ${server} is started again. See: pgswarm status ${cluster}`,
+      ? `${server} is not fenced.`
+      : `${server} is unfenced: PostgreSQL will start again. See: pgswarm status ${cluster}`,
   );
   return DONE;
 }
@@ -67,15 +67,15 @@ export async function unfence(ports: CliPorts, cluster: string, server: string):
 function warningOf(state: ClusterState, spec: Spec, server: string): string | null {
   if (state.fenced.includes(server)) return null;
   if (state.primary === server) {
-    return `${server} is the primary: all writes stop, and nobody takes over until it is unfenced or another server is promoted.`;
+    return `${server} is the primary. Fencing it does not trigger a failover, so all writes will stop until you unfence it or promote another server.`;
   }
   const why = whyCommitsWait(state, spec, server);
-  return why === null ? null : `${why} until it is unfenced.`;
+  return why === null ? null : `${why} until ${server} is unfenced.`;
 }
 
 function refuseWhileChanging({ change }: ClusterState, server: string): void {
   if (change === null || change.phase === 'electing') return;
   if (change.from !== server && change.to !== server) return;
-  const sentence = `A ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is under way: fence ${server} in a moment.`;
+  const sentence = `Cannot fence ${server}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
   throw refusal('ChangeUnderWay', sentence);
 }

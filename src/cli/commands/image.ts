@@ -29,22 +29,25 @@ export async function build(
   options: ImageOptions,
   installed = installedProgram,
 ): Promise<ExitCode> {
-  if (name !== undefined) throw refusal('NameMisplaced', `Name the image so: --tag ${name}`);
+  if (name !== undefined)
+    throw refusal('NameMisplaced', `To set the name of the new image, use --tag ${name}`);
   const { output, connect, signal } = ports;
   const images = connect().images(signal);
   const recipe = await recipeFor(ports, images, options);
   const program = installed();
   const tag = options.tag ?? usualName(recipe);
-  output.note(`${tag} is built by the Docker at ${images.address}.`);
+  output.note(`Building ${tag} on the Docker daemon at ${images.address}.`);
   const messages = images.build({
     name: tag,
     context: contextTar(contextParts(program, recipe)),
     values: { ...buildArguments(recipe), ...proxies(options.network) },
     ...(options.network === undefined ? {} : { network: options.network }),
   });
-  await follow(ports, messages, `Building ${tag}`);
-  output.print(`${tag} is built, with PostgreSQL ${recipe.postgres}.`);
-  output.note(`To the other nodes: pgswarm image ${isLocal(tag) ? 'load' : 'push'} ${tag}`);
+  await follow(ports, messages, `build ${tag}`);
+  output.print(`Built ${tag} with PostgreSQL ${recipe.postgres}.`);
+  output.note(
+    `Distribute the image to the other nodes with: pgswarm image ${isLocal(tag) ? 'load' : 'push'} ${tag}`,
+  );
   return DONE;
 }
 
@@ -63,25 +66,29 @@ async function recipeFor(
   const { environment } = (await images.find(from)) ?? (await pulled(ports, images, from));
   const found = postgresIn(environment) ?? postgres;
   if (found === undefined) {
-    throw refusal('VersionUnknown', `${from} does not say which PostgreSQL it has: --postgres 17`);
+    throw refusal(
+      'VersionUnknown',
+      `Could not detect the PostgreSQL version of ${from}. Specify it explicitly, for example with --postgres 17.`,
+    );
   }
   if (postgres !== undefined && postgres !== found) {
-    throw refusal('VersionDiffers', `${from} has PostgreSQL ${found}, and not ${postgres}.`);
+    throw refusal('VersionDiffers', `Image ${from} contains PostgreSQL ${found}, not ${postgres}.`);
   }
   return { kind: 'image', postgres: supported(found), from };
 }
 
 function supported(postgres: number): number {
   if (POSTGRES_VERSIONS.some((each) => each === postgres)) return postgres;
-  const text = `pgswarm does not work with PostgreSQL ${postgres}, only with ${POSTGRES_VERSIONS.join(', ')}.`;
+  const text = `PostgreSQL ${postgres} is not supported. Supported versions: ${POSTGRES_VERSIONS.join(', ')}.`;
   throw refusal('VersionUnsupported', text);
 }
 
 async function pulled(ports: CliPorts, images: Images, name: string): Promise<ImageSeen> {
-  ports.output.note(`${name} is fetched.`);
-  await follow(ports, images.pull(name, await registryAuth(name)), `Fetching ${name}`);
+  ports.output.note(`Pulling ${name}.`);
+  await follow(ports, images.pull(name, await registryAuth(name)), `pull ${name}`);
   const image = await images.find(name);
-  if (image === null) throw refusal('ImageMissing', `${name} was fetched, and is not there.`);
+  if (image === null)
+    throw refusal('ImageMissing', `Could not find image ${name} after pulling it.`);
   return image;
 }
 
@@ -102,13 +109,13 @@ const proxies = (network: string | undefined): Readonly<Record<string, string>> 
 
 export async function push(ports: CliPorts, name = usual()): Promise<ExitCode> {
   if (isLocal(name)) {
-    const text = `The name ${name} has no registry in it. Give the image another one: docker tag ${name} registry.example.com/${name}`;
+    const text = `Cannot push ${name}: the image name does not include a registry. Tag the image first: docker tag ${name} registry.example.com/${name}`;
     throw refusal('NoRegistry', text);
   }
   const images = ports.connect().images(ports.signal);
   await found(images, name);
-  await follow(ports, images.push(name, await registryAuth(name)), `Sending ${name}`);
-  ports.output.print(`The registry has ${name}.`);
+  await follow(ports, images.push(name, await registryAuth(name)), `push ${name}`);
+  ports.output.print(`Pushed ${name}.`);
   return DONE;
 }
 
@@ -118,7 +125,7 @@ async function found(images: Images, name: string): Promise<ImageSeen> {
   const image = await images.find(name);
   if (image !== null) return image;
   const tag = name === usual() ? '' : ` --tag ${name}`;
-  const text = `The Docker at ${images.address} has no image ${name}. Build it: pgswarm image build${tag}`;
+  const text = `Image ${name} was not found on the Docker daemon at ${images.address}. Build it with: pgswarm image build${tag}`;
   throw refusal('ImageMissing', text);
 }
 
@@ -138,7 +145,7 @@ export async function load(
     try {
       const node = connect().images(signal, addressOfHost(host, from.address));
       const isNew = await bring(ports, { image, seen, from, node, host });
-      output.print(`${host}: ${isNew ? 'has got' : 'has'} ${image}${isNew ? '' : ' already'}`);
+      output.print(`${host}: ${isNew ? 'loaded' : 'already has'} ${image}`);
     } catch (error) {
       // A failure on one node must not prevent loading the image on the others.
       if (!(error instanceof OperatingError) || signal.aborted) throw error;
@@ -148,7 +155,7 @@ export async function load(
   }
   const [first] = failed;
   if (first === undefined) return DONE;
-  const text = `${failed.join(', ')}: without ${image}. Say where their Dockers are (--to ada@${first}), or carry it there yourself: docker save ${image} | ssh ${first} docker load`;
+  const text = `Could not load ${image} on ${failed.join(', ')}. Specify how to reach each node (--to ada@${first}), or copy the image manually: docker save ${image} | ssh ${first} docker load`;
   throw refusal('NotEverywhere', text);
 }
 
@@ -175,6 +182,6 @@ async function bring(ports: CliPorts, carried: Carried): Promise<boolean> {
   const messages = node.load(image, from, (bytes) =>
     show(`${host}: ${Math.round(bytes / 1e6)} MB`),
   );
-  await follow(ports, messages, `Loading ${image} into ${host}`);
+  await follow(ports, messages, `load ${image} on ${host}`);
   return true;
 }

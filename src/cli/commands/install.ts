@@ -61,7 +61,7 @@ export async function install(
 export async function upgrade(ports: CliPorts, { image, wait }: UpgradeOptions): Promise<ExitCode> {
   const present = await ports.connect().installation().service();
   if (present === null) {
-    throw refusal('NotInstalled', 'pgswarm is not installed in this Swarm. First: pgswarm install');
+    throw refusal('NotInstalled', 'pgswarm is not installed in this Swarm. Run: pgswarm install');
   }
   const before = imageIn(present.spec);
   const name = image ?? imageOfVersion(before, version());
@@ -100,12 +100,12 @@ async function bring(ports: CliPorts, wish: Wish): Promise<Changed> {
   const { before, after, known } = changed;
   const image = imageIn(after);
   if (isSame(before, after)) {
-    output.print(`The operators run ${image} already; nothing is changed.`);
+    output.print(`The operators are already running ${image}. No changes were made.`);
     return changed;
   }
   output.note(intention(before, after));
   await waitForOperators(ports, { seconds: wish.wait, known, isFirst: before === null, image });
-  output.print(`The operators run ${image}.`);
+  output.print(`The operators are running ${image}.`);
   await forgetLogins(ports);
   return changed;
 }
@@ -181,10 +181,13 @@ const imageIn = (spec: ServiceSpec): string => withoutDigest(spec.TaskTemplate.C
 
 function intention(before: ServiceSpec | null, after: ServiceSpec): string {
   const to = imageIn(after);
-  if (before === null) return `An operator with ${to} is started on every manager.`;
+  if (before === null) return `Starting an operator on every manager with image ${to}.`;
   const from = imageIn(before);
-  const what = from === to ? `with ${to}` : `from ${from} to ${to}`;
-  return `The operators are restarted ${what}, one manager after the other.`;
+  const what =
+    from === to
+      ? `Restarting the operators with ${to}`
+      : `Updating the operators from ${from} to ${to}`;
+  return `${what}, one manager at a time.`;
 }
 
 async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> {
@@ -198,7 +201,7 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
  */
 async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
   if (!isLocal(image) || (await connect().images(signal).find(image)) !== null) return;
-  const text = `This manager has no image ${image}. Build it (pgswarm image build) and bring it to the other nodes (pgswarm image load), or name another one with --image.`;
+  const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.`;
   throw refusal('ImageMissing', text);
 }
 
@@ -215,7 +218,7 @@ async function resolved(
     return await connect().installation().resolve(image, auth);
   } catch (error) {
     if (!(error instanceof OperatingError)) throw error;
-    output.note(`${error.message} Each manager looks for the image by itself.`);
+    output.note(`${error.message} Each manager will resolve the image independently.`);
     return { name: image, pinned: null };
   }
 }
@@ -225,6 +228,6 @@ async function forgetLogins({ output, connect }: CliPorts): Promise<void> {
   try {
     await connect().installation().forgetLogins();
   } catch (error) {
-    output.note(`Credentials that nobody uses any more are left in a secret. ${messageOf(error)}`);
+    output.note(`Could not remove secrets with unused registry credentials: ${messageOf(error)}`);
   }
 }

@@ -39,16 +39,16 @@ export async function run(
   const replace = options.replace ?? false;
   if (options.yes !== true) {
     const loss = replace
-      ? ' The one that is there is replaced, its sessions are ended, and what was written into it since is gone.'
+      ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
       : '';
-    const warning = `The primary ${status.primary ?? ''} of ${cluster} loads ${describeLoad({ database, backup })}.${loss}`;
+    const warning = `This will load ${describeLoad({ database, backup })} into ${status.primary ?? ''}, the primary of ${cluster}.${loss}`;
     await confirm(ports, { warning, word: database });
   }
   const at = ports.now().toISOString();
   const request: LoadRequest = { backup, database, replace, by: ports.user, at };
   await fileWish(ports, cluster, {
     verb: 'load',
-    message: `${ports.user} asks for ${describeLoad(request)}`,
+    message: `${ports.user} requested a load of ${describeLoad(request)}`,
     grant: (state) => {
       refuseUnfit(state);
       return loadRequested(state, request);
@@ -56,7 +56,7 @@ export async function run(
   });
   const { problem, server } = await waitUntilEnded(ports, cluster, request, options.wait);
   if (problem !== null) throw refusal('LoadFailed', problem);
-  ports.output.print(`${server} has loaded ${describeLoad(request)}.`);
+  ports.output.print(`Loaded ${describeLoad(request)} on ${server}.`);
   return DONE;
 }
 
@@ -65,17 +65,17 @@ function refuseUnknown({ cluster, backups, primary }: Status, id: string, databa
     ? `See: pgswarm backups ${cluster}`
     : loadFileHint(cluster, id, database);
   const found = backups.find((each) => each.id === id);
-  if (found === undefined) throw refusal('BackupUnknown', `There is no backup ${id}. ${see}`);
+  if (found === undefined) throw refusal('BackupUnknown', `Backup ${id} does not exist. ${see}`);
   if (found.method !== 'dump') {
-    const sentence = `${id} is a ${found.method} backup, of the whole server: it is restored, not loaded. A dump is taken by pgswarm backup ${cluster} --method dump`;
+    const sentence = `Cannot load ${id}: it is a ${found.method} backup of the whole server, not a dump. Use pgswarm restore, or take a dump with: pgswarm backup ${cluster} --method dump`;
     throw refusal('MethodUnsuitable', sentence);
   }
   if (primary === null || found.on.includes(primary)) return;
   const hint =
     found.problem === null && found.isUnverified !== true
       ? `Verified dumps are copied automatically. Retry later, and check for copy failures with: pgswarm status ${cluster}`
-      : `It is not copied because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To try this dump anyway, first promote a server that has it.`;
-  const location = `${id} is on ${found.on.join(', ')}, and not on the primary ${primary}`;
+      : `The dump will not be copied because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To try this dump anyway, first promote a server that has it.`;
+  const location = `${id} is stored on ${found.on.join(', ')} but not on the primary ${primary}`;
   throw refusal('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
 }
 
@@ -89,11 +89,14 @@ function refuseSubscribed({ subscriptions = [] }: Spec, database: string): void 
 function refuseUnfit({ cluster, primary, paused, load }: ClusterState): void {
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   if (load === null) return;
   const { by, at } = load.request;
-  const sentence = `${describeLoad(load.request)} is being loaded, asked for by ${by} at ${at}.`;
+  const sentence = `A load of ${describeLoad(load.request)} is already in progress (requested by ${by} at ${at}).`;
   throw refusal('LoadUnderWay', sentence);
 }
 
@@ -107,13 +110,13 @@ async function waitUntilEnded(
     const { view } = await waitFor(ports, {
       cluster,
       seconds,
-      missed: 'the database is not loaded',
+      missed: 'the database to be loaded',
       isReached: ({ view: { state } }) => state.load?.request.at !== at,
       refused: () => null,
     });
     const { lastLoad } = view.state;
     if (lastLoad?.id === at) return lastLoad;
-    throw refusal('LoadUnknown', 'The record says nothing of how the load has ended.');
+    throw refusal('LoadUnknown', 'Could not find the result of the load in the cluster state.');
   } catch (error) {
     throw goesOn(error, cluster);
   }

@@ -11,12 +11,12 @@ export async function run(ports: CliPorts): Promise<ExitCode> {
   const { nodes } = await access.observe('');
   const [manager] = nodes.filter(({ isManager, state }) => isManager && state === 'ready');
   if (manager === undefined) {
-    throw refusal('NoManager', 'No manager of the Swarm is ready: see docker node ls.');
+    throw refusal('NoManager', 'No Swarm manager is ready. See: docker node ls');
   }
   // Browsers do not send the URL fragment, which keeps the token out of server and proxy logs.
   output.print(`http://${manager.address}:${port}/#token=${token}`);
   output.note(
-    'Whoever has this link can see all clusters, and change nothing. Any manager serves it.',
+    'Anyone with this link has read-only access to the status of all clusters. The page is available on every manager.',
   );
   return DONE;
 }

@@ -33,18 +33,18 @@ export async function run(
     return DONE;
   }
   requireVersion(known);
-  const verb = rotate ? 'a new password' : 'only the new password';
+  const verb = rotate ? 'rotated the password' : 'revoked the previous password';
   await fileWish(ports, cluster, {
     verb: 'password',
-    message: `${ports.user} wants ${verb} for ${role}`,
+    message: `${ports.user} ${verb} of role ${role}`,
     grant: (state) =>
       rotate ? rotated(state, { cluster, role }) : finished(state, { cluster, role }),
   });
   await untilMade(ports, cluster);
   ports.output.print(
     rotate
-      ? `${role} has a new password. Give it to every client: pgswarm connect ${cluster} --as ${role} --with-password\nThe one from before works until: pgswarm password ${cluster} ${role} --finish`
-      : `Only the new password of ${role} works now. Sessions that are open go on.`,
+      ? `Role ${role} has a new password. Update all clients with the URI from: pgswarm connect ${cluster} --as ${role} --with-password\nThe previous password remains valid until you run: pgswarm password ${cluster} ${role} --finish`
+      : `The previous password of role ${role} has been revoked. Open sessions are not affected.`,
   );
   return DONE;
 }
@@ -52,8 +52,8 @@ export async function run(
 function stateText(cluster: string, role: string, login: Login | undefined): string {
   const again = `pgswarm password ${cluster} ${role}`;
   return login?.isOverlapping === true
-    ? `Two passwords of ${role} work, the new one and the one from before. End that one: ${again} --finish`
-    : `One password of ${role} works. Change it: ${again} --rotate`;
+    ? `Both the new and the previous password of role ${role} are valid. Revoke the previous password with: ${again} --finish`
+    : `Role ${role} has one valid password. Rotate it with: ${again} --rotate`;
 }
 
 interface Wanted {
@@ -63,7 +63,7 @@ interface Wanted {
 
 function rotated(state: ClusterState, { cluster, role }: Wanted): ClusterState {
   if (state.logins?.[role]?.isOverlapping === true) {
-    const sentence = `Two passwords of ${role} work already. First: pgswarm password ${cluster} ${role} --finish`;
+    const sentence = `A password rotation is already in progress for role ${role}. Finish it first: pgswarm password ${cluster} ${role} --finish`;
     throw refusal('PasswordsOverlap', sentence);
   }
   return passwordRotated(state, role);
@@ -72,7 +72,7 @@ function rotated(state: ClusterState, { cluster, role }: Wanted): ClusterState {
 function finished(state: ClusterState, { cluster, role }: Wanted): ClusterState {
   const login = state.logins?.[role];
   if (login === undefined) {
-    const sentence = `The password of ${role} was not changed yet. First: pgswarm password ${cluster} ${role} --rotate`;
+    const sentence = `The password of role ${role} has not been rotated. Start a rotation with: pgswarm password ${cluster} ${role} --rotate`;
     throw refusal('NothingToFinish', sentence);
   }
   return previousPasswordRevoked(state, role);
@@ -81,18 +81,18 @@ function finished(state: ClusterState, { cluster, role }: Wanted): ClusterState 
 function requireRole({ view: { spec } }: Known, role: string): void {
   const secret = spec.roles?.find(({ name }) => name === role)?.passwordSecret;
   if (secret !== undefined) {
-    const sentence = `The password of ${role} is in the Docker secret ${secret}: make another secret, and name it in the cluster file.`;
+    const sentence = `The password of role ${role} comes from the Docker secret ${secret}. To change it, create a new secret and update passwordSecret in the cluster file.`;
     throw refusal('PasswordInSecret', sentence);
   }
   const names = [spec.postgres.owner, ...(spec.roles ?? []).map(({ name }) => name)];
   if (names.includes(role)) return;
-  const sentence = `pgswarm gives passwords to the roles of the cluster file: ${names.join(', ')}. Change that of ${role} with ALTER ROLE.`;
+  const sentence = `pgswarm manages passwords only for the roles in the cluster file (${names.join(', ')}). Use ALTER ROLE to change the password of ${role}.`;
   throw refusal('UnknownRole', sentence);
 }
 
 function requireVersion({ view: { primary, spec } }: Known): void {
   if ((primary?.report?.protocol ?? 1) >= PROTOCOL_OF_HANDOVER) return;
-  const sentence = `The primary does not answer, or runs an earlier version that cannot change passwords: pgswarm upgrade ${spec.cluster}`;
+  const sentence = `Cannot change the password: the primary is not responding or runs an older version of pgswarm. To upgrade it, run: pgswarm upgrade ${spec.cluster}`;
   throw refusal('ServersTooOld', sentence);
 }
 
@@ -103,14 +103,14 @@ async function untilMade(ports: CliPorts, cluster: string): Promise<void> {
     const declared = view.primary?.report?.declared;
     if (declared?.loginsDone === JSON.stringify(view.state.logins)) {
       if (declared.problem === null) return;
-      throw refusal('StatementRefused', `PostgreSQL refuses it: ${declared.problem}`);
+      throw refusal('StatementRefused', `Could not change the password: ${declared.problem}`);
     }
     if (ports.clock.monotonicMs() - sinceMs > WAIT_SECONDS * 1000) {
-      const sentence = `The primary has not done it after ${WAIT_SECONDS} s; it goes on. See: pgswarm status ${cluster}`;
+      const sentence = `Timed out after ${WAIT_SECONDS} s waiting for the primary to apply the password change. The change remains pending. See: pgswarm status ${cluster}`;
       throw refusal('NotDoneInTime', sentence);
     }
     if (!(await ports.clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', 'No longer waiting; the primary goes on.');
+      throw refusal('Interrupted', 'Interrupted. The password change continues in the background.');
     }
   }
 }

@@ -13,7 +13,7 @@ export async function pause(ports: CliPorts, cluster: string): Promise<ExitCode>
   const by = ports.user;
   const { before } = await fileWish(ports, cluster, {
     verb: 'pause',
-    message: `${by} has paused the cluster`,
+    message: `${by} paused the cluster`,
     grant: (state) => {
       refuseWhileChanging(state);
       return state.paused === null
@@ -22,13 +22,13 @@ export async function pause(ports: CliPorts, cluster: string): Promise<ExitCode>
     },
   });
   if (before.paused === null) {
-    output.print(`${cluster} is paused: the operator changes nothing, whatever happens.`);
-    output.print('The primary goes on. If it dies, nobody takes over.');
+    output.print(`Cluster ${cluster} is paused. The operator will make no changes to it.`);
+    output.print('The primary keeps running, but automatic failover is disabled.');
   } else {
     const age = ago(before.paused.since, ports.now());
-    output.print(`${cluster} was paused by ${before.paused.by} ${age} ago already.`);
+    output.print(`Cluster ${cluster} was already paused by ${before.paused.by} ${age} ago.`);
   }
-  output.print(`End it: pgswarm resume ${cluster}`);
+  output.print(`Resume with: pgswarm resume ${cluster}`);
   return DONE;
 }
 
@@ -37,13 +37,13 @@ export async function resume(ports: CliPorts, cluster: string): Promise<ExitCode
   await readSpec(connect().store, cluster);
   const { before } = await fileWish(ports, cluster, {
     verb: 'resume',
-    message: `${ports.user} has ended the pause`,
+    message: `${ports.user} resumed the cluster`,
     grant: (state) => (state.paused === null ? state : pausedFor(state, null)),
   });
   output.print(
     before.paused === null
-      ? `${cluster} is not paused: there is nothing to end.`
-      : `${cluster} is not paused any more. See what is done now: pgswarm why ${cluster}`,
+      ? `Cluster ${cluster} is not paused.`
+      : `Cluster ${cluster} resumed. To see what the operator is doing, run: pgswarm why ${cluster}`,
   );
   return DONE;
 }
@@ -51,6 +51,6 @@ export async function resume(ports: CliPorts, cluster: string): Promise<ExitCode
 /** Pausing in the middle of a primary change could leave no server accepting writes. */
 function refuseWhileChanging({ change, cluster }: ClusterState): void {
   if (change === null || change.phase === 'electing') return;
-  const sentence = `A ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is under way in ${cluster}: pause it in a moment.`;
+  const sentence = `Cannot pause ${cluster}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
   throw refusal('ChangeUnderWay', sentence);
 }

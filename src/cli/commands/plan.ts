@@ -7,6 +7,7 @@ import { DONE, FAILED, refusal, type ExitCode } from '../exit';
 import { expectationsText, smallestDataVolume } from '../text/expectations-text';
 import { fold, serialised, type Format, type Output } from '../text/output';
 import { type CliPorts } from '../ports';
+import { formatRuleSuffix } from '../verbose';
 import { changeLines, consequenceLines, propose, type Proposal } from '../proposal';
 
 export interface PlanOptions {
@@ -35,7 +36,7 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
       output.print(serialised(asJson(planned), format));
       continue;
     }
-    show(output, planned.proposal, planned.plan);
+    show(ports, planned.proposal, planned.plan);
     output.print(`\n${expectationsText(planned.expected, output.paint)}`);
   }
   for (const { known } of plans) {
@@ -59,15 +60,15 @@ async function planFor(ports: CliPorts, file: string): Promise<Planned | null> {
 const deletionUnderWay = (cluster: string): Error =>
   refusal(
     'BeingDeleted',
-    `The cluster ${cluster} is being deleted; apply it again when it is gone.`,
+    `Cluster ${cluster} is being deleted. Apply the file again after the deletion has finished.`,
   );
 
 /** Explains how an unreachable operator affects the plan. */
 function silenceText({ situation }: Known, silence: string): string {
   const consequence =
     situation.state === null
-      ? 'The plan is carried out when one runs.'
-      : 'The state of the servers is unknown, so the plan ends where it matters.';
+      ? 'The plan can only be executed once an operator is running.'
+      : 'The plan may be incomplete because the state of the servers is unknown.';
   return `${silence}\n${consequence}`;
 }
 
@@ -89,29 +90,35 @@ function asJson({ proposal, known, plan, expected: expectations }: Planned) {
   };
 }
 
-function show(output: Output, proposal: Proposal, plan: Forecast): void {
+function show(ports: CliPorts, proposal: Proposal, plan: Forecast): void {
+  const { output } = ports;
   output.print(headline(output, proposal));
   for (const line of changeLines(proposal.changes, output.paint)) output.print(line);
   for (const line of consequenceLines(proposal.consequences, output.paint)) output.print(line);
   output.print('');
-  for (const line of stepLines(output, plan.lines)) output.print(line);
+  for (const line of stepLines(ports, plan.lines)) output.print(line);
   if (plan.lines.length === 0 && isSteady(plan)) {
     const hasChanged = proposal.changes.length > 0;
-    output.print(hasChanged ? 'It holds as soon as it is applied.' : 'Nothing to do.');
+    output.print(
+      hasChanged ? 'The change takes effect as soon as it is applied.' : 'Nothing to do.',
+    );
   }
-  if (!isSteady(plan)) showWaiting(output, plan);
-  if (plan.writeGap !== null) output.print(`\nWrites are interrupted for ${plan.writeGap}.`);
-  else if (plan.lines.length > 0) output.print('\nWrites are not interrupted.');
+  if (!isSteady(plan)) showWaiting(ports, plan);
+  if (plan.writeGap !== null) output.print(`\nExpected write downtime: ${plan.writeGap}.`);
+  else if (plan.lines.length > 0) output.print('\nNo write downtime is expected.');
   for (const sentence of plan.leftBehind) output.print(fold(sentence, 0));
 }
 
 /** Prints all remaining findings, since any one of them keeps the cluster from converging. */
-function showWaiting({ print, paint }: Output, { lines, end }: Forecast): void {
+function showWaiting(ports: CliPorts, { lines, end }: Forecast): void {
+  const { print } = ports.output;
   print(
-    lines.length === 0 ? 'Nothing can be done now. It waits, because' : '\nThen it waits, because',
+    lines.length === 0
+      ? 'The operator cannot proceed yet:'
+      : '\nAfter these steps, the operator will wait:',
   );
   for (const { rule, because } of end.findings) {
-    print(`${fold(because, 2)}  ${paint('dim', `[${rule}]`)}`);
+    print(fold(because, 2) + formatRuleSuffix(ports, rule));
   }
 }
 
@@ -122,20 +129,19 @@ function headline({ paint }: Output, { outcome, before, record }: Proposal): str
   const name = paint('strong', record.spec.cluster);
   switch (outcome) {
     case 'created':
-      return `${name}: a new cluster (generation 1)`;
+      return `${name}: new cluster (generation 1)`;
     case 'changed':
       return `${name}: generation ${before ?? 0} → ${record.generation}`;
     case 'unchanged':
-      return `${name}: the spec is as applied (generation ${record.generation})`;
+      return `${name}: spec unchanged (generation ${record.generation})`;
   }
 }
 
-/** Numbers the steps. Of consecutive steps from one rule, only the first names the rule. */
-function stepLines({ paint }: Output, lines: readonly ForecastLine[]): readonly string[] {
+/** Numbers the steps. With `--verbose`, the first step of each rule shows the rule ID. */
+function stepLines(ports: CliPorts, lines: readonly ForecastLine[]): readonly string[] {
   const numberWidth = String(lines.length).length;
   return lines.map(({ rule, text }, index) => {
     const number = String(index + 1).padStart(numberWidth);
-    const because = rule === null ? '' : `  ${paint('dim', `[${rule}]`)}`;
-    return `${number}. ${text}${because}`;
+    return `${number}. ${text}${formatRuleSuffix(ports, rule)}`;
   });
 }

@@ -39,7 +39,7 @@ export async function preview(
   const request: TrialRequest = { kind: 'preview', target, backup, server, by, at };
   await fileWish(ports, cluster, {
     verb: 'restore',
-    message: `${ports.user} asks for ${describeTrial(request)}`,
+    message: `${ports.user} requested ${describeTrial(request)}`,
     grant: (state) => {
       refuseUnfit(state);
       return trialRequested(state, request);
@@ -47,11 +47,11 @@ export async function preview(
   });
   const { words } = await untilReady(ports, cluster, request, wait);
   const { output } = ports;
-  output.print(`${words}; ${cluster} itself is as it was.`);
-  output.print(`Look:   pgswarm psql ${cluster} --preview`);
+  output.print(`${words}. Cluster ${cluster} is unchanged.`);
+  output.print(`Inspect: pgswarm psql ${cluster} --preview`);
   const kept = formatDuration(PREVIEW_KEPT_MS);
   output.print(
-    `End it: pgswarm restore ${cluster} --end-preview (after ${kept} it goes by itself)`,
+    `Delete:  pgswarm restore ${cluster} --end-preview (the preview expires after ${kept})`,
   );
   return DONE;
 }
@@ -59,13 +59,13 @@ export async function preview(
 export async function endPreview(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'restore',
-    message: `${ports.user} ends the preview`,
+    message: `${ports.user} ended the preview`,
     grant: (state) => (state.rehearsal?.request.kind === 'preview' ? trialCancelled(state) : state),
   });
   ports.output.print(
     before === after
       ? `There is no preview of ${cluster}.`
-      : 'The preview is ended; nothing of the copy is kept.',
+      : 'Preview ended. The temporary copy will be deleted.',
   );
   return DONE;
 }
@@ -80,7 +80,7 @@ async function untilReady(
     const { view } = await waitFor(ports, {
       cluster,
       seconds,
-      missed: 'the preview is not ready',
+      missed: 'the preview to become ready',
       isReached: (known) =>
         known.view.state.rehearsal?.request.at !== at || readyIn(known.view) !== null,
       refused: () => null,
@@ -90,9 +90,9 @@ async function untilReady(
     if (ready !== null) return ready;
     const problem = lastPreview?.problem ?? null;
     if (problem !== null) {
-      throw refusal(problem.reason, `Preview of ${cluster}: ${problem.message}`);
+      throw refusal(problem.reason, `Could not create a preview of ${cluster}: ${problem.message}`);
     }
-    throw refusal('PreviewEnded', `The preview of ${cluster} was ended.`);
+    throw refusal('PreviewEnded', `The preview of ${cluster} was cancelled.`);
   } catch (error) {
     throw goesOn(error, cluster);
   }

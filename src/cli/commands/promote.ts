@@ -55,7 +55,7 @@ export async function run(
   };
   await fileWish(ports, cluster, {
     verb: 'promote',
-    message: `${request.by} wants ${server} as primary${conditionsOf(request)}`,
+    message: `${request.by} requested the promotion of ${server}${conditionsOf(request)}`,
     grant: (state) => {
       refuseUnfit({ ...known.view, state }, server);
       return promotionRequested(state, request);
@@ -68,8 +68,8 @@ export async function run(
 
 function conditionsOf({ acceptsLoss, primaryIsDead }: PromotionRequest): string {
   return (
-    (acceptsLoss ? ', and accepts the loss of what it does not have' : '') +
-    (primaryIsDead ? ', and vouches that the old primary is dead' : '')
+    (acceptsLoss ? ', accepting possible data loss' : '') +
+    (primaryIsDead ? ', confirming that the old primary is down' : '')
   );
 }
 
@@ -78,19 +78,25 @@ function refuseUnfit({ spec, state }: Pick<View, 'spec' | 'state'>, server: stri
   const { cluster, primary, paused, change, fenced, volumes } = state;
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   if (change !== null && change.phase !== 'electing') {
-    const sentence = `A ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is under way in ${cluster}: wait until it is over.`;
+    const sentence = `A ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is already in progress in ${cluster}. Retry when it has finished.`;
     throw refusal('ChangeUnderWay', sentence);
   }
   if (fenced.includes(server)) {
-    const sentence = `${server} is kept stopped; first: pgswarm unfence ${cluster} ${server}`;
+    const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
     throw refusal('Fenced', sentence);
   }
   // On shared storage the server needs no data of its own; it takes over the primary's.
   if (volumes[server] === undefined && !isShared({ spec })) {
-    throw refusal('NoData', `${server} has no data yet: see pgswarm status ${cluster}`);
+    throw refusal(
+      'NoData',
+      `Cannot promote ${server}: it has no data yet. See: pgswarm status ${cluster}`,
+    );
   }
 }
 
@@ -110,7 +116,7 @@ function warningOf(view: View, server: string, options: PromoteOptions): string 
 
 function lossWarning(view: View, target: ServerView): readonly string[] {
   if (switchoverObstacle(view, target) === null) {
-    const sentence = `Nothing has to be lost: ${view.state.primary ?? ''} accepts writes and ${target.name} follows it closely. Leave out --accept-data-loss.`;
+    const sentence = `A switchover without data loss is possible: ${view.state.primary ?? ''} is accepting writes and ${target.name} is caught up. Omit --accept-data-loss.`;
     throw refusal('NothingToLose', sentence);
   }
   return expectedLoss(view, target);
@@ -119,12 +125,12 @@ function lossWarning(view: View, target: ServerView): readonly string[] {
 function deathWarning({ primary, state, spec }: View): readonly string[] {
   const name = state.primary ?? 'the primary';
   if (primary?.asPrimary != null) {
-    const sentence = `${name} is not dead: it reports that it accepts writes. See: pgswarm status ${spec.cluster}`;
+    const sentence = `Cannot use --primary-is-dead: ${name} reports that it is accepting writes. See: pgswarm status ${spec.cluster}`;
     throw refusal('PrimaryLives', sentence);
   }
   return [
-    `You vouch that PostgreSQL on ${name} is dead and does not come back by itself: its lease is not waited for, and no proof of its end is asked for.`,
-    `If it still runs, on a node that is only cut off, there are two primaries: clients write to both, and what they write to ${name} is lost.`,
+    `You are confirming that PostgreSQL on ${name} is down and will not restart. The operator will not verify this or wait for the lease to expire.`,
+    `If ${name} is still running behind a network partition, the result is split-brain: both primaries will accept writes, and the writes to ${name} will be lost.`,
   ];
 }
 
@@ -146,7 +152,7 @@ async function waitUntilPrimary(
     return await waitFor(ports, {
       cluster,
       seconds,
-      missed: `${to} is not the primary of ${cluster}`,
+      missed: `${to} to become the primary of ${cluster}`,
       isReached: ({ view }) => view.state.primary === to && view.state.change === null,
       refused: (known) =>
         givenUp(known, to) ?? patience(disputed(known), stateOf(known.status, to)),
@@ -167,7 +173,12 @@ async function untilAnswered(ports: CliPorts, cluster: string, reached: Known): 
   if (isAnswered(reached)) return reached;
   let last = reached;
   const goal = {
-    ...{ cluster, seconds: ANSWERED_SECONDS, missed: 'commits wait', refused: () => null },
+    ...{
+      cluster,
+      seconds: ANSWERED_SECONDS,
+      missed: 'synchronous standbys to reconnect',
+      refused: () => null,
+    },
     isReached: (known: Known): boolean => {
       last = known;
       return isAnswered(known);
@@ -182,7 +193,7 @@ async function untilAnswered(ports: CliPorts, cluster: string, reached: Known): 
 
 const ANSWERED_SECONDS = 10;
 
-const TAKEN_BACK = 'Nobody has been promoted, and the wish is taken back';
+const TAKEN_BACK = 'No server was promoted, and the request has been withdrawn';
 
 /**
  * Detects that the operator aborted the switchover. Submitting a request clears any earlier
@@ -191,7 +202,7 @@ const TAKEN_BACK = 'Nobody has been promoted, and the wish is taken back';
 function givenUp({ view }: Known, to: string): Refused | null {
   const { change, refusal: last } = view.state;
   if (change !== null || last?.to !== to) return null;
-  return { reason: 'GivenUp', message: `the switchover was given up: ${last.because}` };
+  return { reason: 'GivenUp', message: `the switchover was aborted: ${last.because}` };
 }
 
 /** Returns the condition that blocks the promotion. Ignores conditions during a change. */
@@ -210,7 +221,7 @@ async function takeBack(
 ): Promise<boolean> {
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'promote',
-    message: `the wish for ${request?.to ?? 'another'} as primary is taken back`,
+    message: `the request to promote ${request?.to ?? 'another server'} was withdrawn`,
     grant: (state) => {
       const isOurs =
         state.request !== null && (request === null || state.request.at === request.at);
@@ -231,11 +242,11 @@ function withSentence(error: unknown, sentence: string): unknown {
 async function takeBackAny(ports: CliPorts, { view }: Known, server: string): Promise<ExitCode> {
   const { request, cluster } = view.state;
   if (request !== null && (await takeBack(ports, cluster, null))) {
-    const sentence = `${server} stays the primary of ${cluster}: the wish for ${request.to} is taken back.`;
+    const sentence = `${server} remains the primary of ${cluster}. The request to promote ${request.to} has been withdrawn.`;
     ports.output.print(sentence);
     return DONE;
   }
-  throw refusal('IsPrimary', `${server} is the primary of ${cluster} already.`);
+  throw refusal('IsPrimary', `${server} is already the primary of ${cluster}.`);
 }
 
 function report({ output }: CliPorts, { view }: Known, server: string): void {
@@ -243,17 +254,19 @@ function report({ output }: CliPorts, { view }: Known, server: string): void {
   const { cluster } = spec;
   const facts =
     state.lastChange?.to === server ? ` (${changeFacts(state.lastChange).join(', ')})` : '';
-  output.print(`${server} is the primary of ${cluster} now${facts}.`);
+  output.print(`${server} is now the primary of ${cluster}${facts}.`);
   if (spec.primary === server) {
-    output.print('The spec declares it, too: there is nothing to commit.');
+    output.print('The cluster file already declares this primary and needs no update.');
     return;
   }
-  output.print(`Commit it, so that the file says what is: primary: ${server}`);
+  output.print(`To make the change permanent, update the cluster file: primary: ${server}`);
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {
     const after = formatDuration(failbackAfterMs);
-    output.print(`Until then the role moves back by itself, after ${after} (failback: auto).`);
+    output.print(
+      `Otherwise the cluster will fail back automatically after ${after} (failback: auto).`,
+    );
   }
   const { from } = state.lastChange ?? {};
-  if (from != null) output.print(`Back again: pgswarm promote ${cluster} ${from}`);
+  if (from != null) output.print(`Switch back with: pgswarm promote ${cluster} ${from}`);
 }

@@ -123,7 +123,7 @@ export function previewEnvironment(
   rehearsal: TrialTask | null,
 ): readonly string[] {
   if (rehearsal?.begun == null || rehearsal.request.kind !== 'preview') {
-    const sentence = `There is no preview of ${cluster}. Make one: pgswarm restore ${cluster} --preview --time …`;
+    const sentence = `There is no preview of ${cluster}. Create one with: pgswarm restore ${cluster} --preview --time TIME`;
     throw refusal('NoPreview', sentence);
   }
   return [
@@ -152,7 +152,7 @@ async function keepPassword(
     user: USER,
   });
   if (code === 0) return said.text();
-  const sentence = `The password could not be kept in the operator's container: ${complaint.text()}`;
+  const sentence = `Could not write the password file in the operator's container: ${complaint.text()}`;
   throw refusal('PasswordFile', sentence);
 }
 

@@ -29,7 +29,7 @@ export async function run(
   const { spec } = (await readSpec(store, cluster)).value;
   serverNamed(spec, server);
   if (spec.sharedStorage !== undefined) {
-    const text = `${server} has no copy of its own: all servers of ${cluster} use the same data on the shared storage.`;
+    const text = `Cannot reclone ${server}: all servers of ${cluster} use the same data directory on shared storage.`;
     throw refusal('SharedStorage', text);
   }
   if (options.cancel === true) return await cancel(ports, cluster, server);
@@ -39,18 +39,18 @@ export async function run(
   if (isReplacing) refuseUnable(await loadCluster(ports, cluster), server);
   else refuseUnknown(state, server);
   const warning = isReplacing
-    ? `PostgreSQL on ${server} is stopped, and its data is replaced by a new copy of the primary’s. What only ${server} has is lost.${waitingFor(state, spec, server)}`
-    : `${server} is cloned again from the primary. What only its old volume holds is given up.`;
+    ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${waitingFor(state, spec, server)}`
+    : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.`;
   if (options.yes !== true) await confirm(ports, { warning, word: server });
   await fileWish(ports, cluster, isReplacing ? replacing(ports, server) : filling(server));
   ports.output.print(
     isReplacing
-      ? `${server} is cloned again. See how far it is: pgswarm status ${cluster}`
-      : `${server} is cloned again as soon as its volume is seen to be empty.`,
+      ? `Recloning ${server}. Check progress with: pgswarm status ${cluster}`
+      : `${server} will be recloned as soon as it reports an empty data volume.`,
   );
   if (!isReplacing) {
     const command = `pgswarm reclone ${cluster} ${server} --replace-data`;
-    ports.output.note(`If it has data that is to be replaced: ${command}`);
+    ports.output.note(`To replace existing data on the volume, run: ${command}`);
   }
   return DONE;
 }
@@ -58,7 +58,7 @@ export async function run(
 function filling(server: string): Wish {
   return {
     verb: 'reclone',
-    message: `a person has said that the data of ${server} is gone; it may be cloned again`,
+    message: `a user confirmed that the data of ${server} is lost and allowed a reclone`,
     grant: (state) => {
       refuseUnfit(state, server);
       refuseUnknown(state, server);
@@ -71,7 +71,7 @@ function replacing({ now, user }: CliPorts, server: string): Wish {
   const id = `${now().toISOString()} ${randomUUID().slice(0, 8)}`;
   return {
     verb: 'reclone',
-    message: `${user} wants the data of ${server} to be replaced by a new copy of the primary’s`,
+    message: `${user} requested a reclone of ${server}, replacing its data`,
     grant: (state) => {
       refuseUnfit(state, server);
       return recloneRequested(volumeForgotten(state, server), server, { id, by: user });
@@ -82,20 +82,20 @@ function replacing({ now, user }: CliPorts, server: string): Wish {
 async function cancel(ports: CliPorts, cluster: string, server: string): Promise<ExitCode> {
   const { before, after } = await fileWish(ports, cluster, {
     verb: 'reclone',
-    message: `${ports.user} does not want the data of ${server} to be replaced any more`,
+    message: `${ports.user} cancelled the reclone of ${server}`,
     grant: (state) => recloneEnded(state, server),
   });
   ports.output.print(
     before === after
-      ? `No data of ${server} is to be replaced: there is nothing to end.`
-      : `${server} keeps its data, unless the new copy is in its place already.`,
+      ? `No reclone of ${server} is pending.`
+      : `Reclone cancelled. ${server} keeps its data unless the new copy has already replaced it.`,
   );
   return DONE;
 }
 
 function waitingFor(state: ClusterState | null, spec: Spec, server: string): string {
   const why = state === null ? null : whyCommitsWait(state, spec, server);
-  return why === null ? '' : ` ${why} until it streams again.`;
+  return why === null ? '' : ` ${why} until ${server} is streaming again.`;
 }
 
 function refuseUnable({ view }: Known, name: string): void {
@@ -106,17 +106,20 @@ function refuseUnable({ view }: Known, name: string): void {
 
 function refuseUnfit(state: ClusterState | null, server: string): void {
   if (state?.primary === server) {
-    const sentence = `${server} is the primary: it is what the others are cloned from. Declare another primary first.`;
+    const sentence = `Cannot reclone ${server} because it is the primary. Switch over to another server first.`;
     throw refusal('IsPrimary', sentence);
   }
   if (state?.change?.to === server) {
-    throw refusal('SwitchoverUnderWay', `${server} is about to become primary.`);
+    throw refusal('SwitchoverUnderWay', `Cannot reclone ${server} because it is being promoted.`);
   }
 }
 
 /** A server whose volume was never recorded, or already forgotten, is cloned automatically. */
 function refuseUnknown(state: ClusterState | null, server: string): void {
   if (state?.volumes[server] === undefined) {
-    throw refusal('NothingKnown', `No data of ${server} is on record: it is cloned by itself.`);
+    throw refusal(
+      'NothingKnown',
+      `No data volume is recorded for ${server}, so it will be cloned automatically.`,
+    );
   }
 }

@@ -24,9 +24,9 @@ export async function run(
   const inFolder = files.map(({ path, text }) => ({ path: `${name}/${path}`, text }));
   const packed = gzipSync(await tarOf(inFolder, now()));
   write(file, packed);
-  for (const each of missing) output.note(`not to be had: ${each}`);
+  for (const each of missing) output.note(`Could not collect ${each}`);
   output.print(`${file}: ${files.length} files, ${sizeText(packed.length)}`);
-  output.note('Passwords and keys are hidden; look through its logs before you hand it on.');
+  output.note('Passwords and keys are redacted. Review the logs in the bundle before sharing it.');
   return DONE;
 }
 
@@ -38,7 +38,7 @@ function write(file: string, packed: Buffer): void {
   try {
     writeFileSync(file, packed, { mode: 0o600, flag: 'wx' });
   } catch (error) {
-    const sentence = `The report cannot be written to ${file}: ${messageOf(error)}. Name another file with -o FILE.`;
+    const sentence = `Could not write the support bundle to ${file}: ${messageOf(error)}. Specify a different file with -o FILE.`;
     throw refusal('ReportNotWritten', sentence);
   }
 }

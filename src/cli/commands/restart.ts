@@ -26,16 +26,17 @@ export async function run(
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;
   const { after } = await fileWish(ports, cluster, {
     verb: 'restart',
-    message: `${ports.user} wants PostgreSQL on ${server ?? 'every server'} to be restarted`,
+    message: `${ports.user} requested a restart of PostgreSQL on ${server ?? 'all servers'}`,
     grant: (state) => {
       refuseUnfit(state, server);
       const servers = orderOf(spec, state, server);
-      if (servers.length === 0) throw refusal('Fenced', `Every server is kept stopped.`);
+      if (servers.length === 0)
+        throw refusal('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       return restartRequested(state, { id, servers });
     },
   });
   const servers = after.restart?.servers ?? [];
-  ports.output.note(`PostgreSQL is restarted on ${servers.join(', then ')}.`);
+  ports.output.note(`Restarting PostgreSQL on ${servers.join(', then ')}.`);
   await waitUntilDone(ports, cluster, { id, servers, seconds: options.wait });
   ports.output.print(`PostgreSQL has been restarted on ${servers.join(', ')}.`);
   return DONE;
@@ -54,14 +55,17 @@ function refuseUnfit(state: ClusterState, server: string | undefined): void {
   const { cluster, change, paused, primary, fenced } = state;
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   if (change !== null) {
-    const sentence = `A ${change.kind} from ${change.from} is under way in ${cluster}: restart it afterwards.`;
+    const sentence = `Cannot restart ${cluster}: a ${change.kind} from ${change.from} is in progress. Retry when it has finished.`;
     throw refusal('ChangeUnderWay', sentence);
   }
   if (server !== undefined && fenced.includes(server)) {
-    const sentence = `${server} is kept stopped; first: pgswarm unfence ${cluster} ${server}`;
+    const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
     throw refusal('Fenced', sentence);
   }
 }
@@ -86,7 +90,7 @@ async function waitUntilDone(
     await waitFor(ports, {
       cluster,
       seconds,
-      missed: `${servers.join(', ')} are not all restarted`,
+      missed: `${servers.join(', ')} to restart`,
       isReached: ({ view }) => view.state.restart === null && rolledBackIn(view, id) === null,
       refused,
     });
@@ -108,6 +112,6 @@ function rolledBackIn({ servers }: View, id: string): Refused | null {
 
 const REPLACED: Refused = {
   reason: 'Replaced',
-  message: 'another restart has taken the place of this one',
+  message: 'the restart was superseded by a newer restart request',
 };
-const HELD = 'the other servers are not restarted before it works again';
+const HELD = 'the remaining servers will not be restarted until this server recovers';

@@ -27,7 +27,7 @@ export async function restore(
 ): Promise<ExitCode> {
   await readSpec(ports.connect().store, cluster);
   if (options.accept === true && options.undo === true) {
-    throw refusal('TargetInvalid', 'Either accept what was restored, or go back: not both.');
+    throw refusal('TargetInvalid', '--accept and --undo cannot be used together.');
   }
   if (options.endPreview === true) return await endPreview(ports, cluster);
   if (options.preview === true) return await preview(ports, cluster, options);
@@ -42,17 +42,17 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
   const target = targetOf(options);
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   if (spec.sharedStorage !== undefined) {
-    const text = `${cluster} is not restored in place: on shared storage the next primary would take over a copy that nobody has accepted. Make a new cluster from the backup (spec.bootstrap.restore).`;
+    const text = `Cannot restore ${cluster} in place: on shared storage, a failover could expose the restored data before you accept it. Create a new cluster from the backup instead (spec.bootstrap.restore).`;
     throw refusal('SharedStorage', text);
   }
   if (yes !== true) {
-    const warning = `PostgreSQL is stopped on all servers of ${cluster}. What is there now is set aside until you accept what is restored; until then nobody can write.`;
+    const warning = `PostgreSQL will be stopped on all servers of ${cluster}. The current data will be kept, and applications cannot write, until you accept or undo the restore.`;
     await confirm(ports, { warning, word: cluster });
   }
   const by = ports.user;
   const { after } = await fileWish(ports, cluster, {
     verb: 'restore',
-    message: `${by} wants the cluster back at ${describeTarget(target)}`,
+    message: `${by} requested a restore to ${describeTarget(target)}`,
     grant: (state) => {
       refuseUnfit(state);
       return restoreRequested(state, {
@@ -65,7 +65,7 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
   });
   const id = after.restore?.wanted?.id;
   await until(ports, cluster, wait, {
-    missed: `${cluster} is not restored`,
+    missed: `${cluster} to be restored`,
     isReached: ({ view: { state, servers } }) => {
       const server = servers.find(({ name }) => name === state.restore?.server);
       return state.restore?.current?.id === id && server?.report?.restored?.state === 'reached';
@@ -77,24 +77,25 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
       }
       const restored = servers.find(({ name }) => name === state.restore?.server)?.report?.restored;
       if (restored?.id !== id || restored?.state !== 'ended') return null;
-      const message = `${whyMissed(restored, target)}. Try another point, or go back: pgswarm restore ${cluster} --undo`;
+      const message = `${whyMissed(restored, target)}. Try a different recovery target, or undo the restore with: pgswarm restore ${cluster} --undo`;
       return { reason: 'TargetMissed', message };
     },
   });
   output.print(
-    `${cluster} is restored to ${describeTarget(target)}; nobody else can reach it yet.`,
+    `Restored ${cluster} to ${describeTarget(target)}. Applications cannot connect until you accept or undo the restore.`,
   );
   const { view } = await loadCluster(ports, cluster);
   const restored = view.servers.flatMap(({ report }) => report?.restored ?? []);
   for (const { remark } of restored) if (remark !== undefined) output.print(`Note: ${remark}.`);
-  output.print(`Look:      pgswarm psql ${cluster}`);
-  output.print(`Keep it:   pgswarm restore ${cluster} --accept`);
-  output.print(`Go back:   pgswarm restore ${cluster} --undo`);
+  output.print(`Inspect: pgswarm psql ${cluster}`);
+  output.print(`Accept:  pgswarm restore ${cluster} --accept`);
+  output.print(`Undo:    pgswarm restore ${cluster} --undo`);
   return DONE;
 }
 
 const whyMissed = ({ remark, lsn }: RestoreProgress, target: RestoreTarget): string =>
-  remark ?? `all WAL is replayed, up to ${lsn ?? '?'}, and ${describeTarget(target)} was not in it`;
+  remark ??
+  `recovery reached the end of the WAL at ${lsn ?? '?'} without finding the recovery target (${describeTarget(target)})`;
 
 async function accept(
   ports: CliPorts,
@@ -102,7 +103,7 @@ async function accept(
   { yes, wait }: RestoreOptions,
 ): Promise<ExitCode> {
   if (yes !== true) {
-    const warning = `What ${cluster} held before the restore is removed, on every server. Its WAL and its backups stay in the archive.`;
+    const warning = `The data that ${cluster} contained before the restore will be deleted from all servers. Archived WAL and backups will be kept.`;
     await confirm(ports, { warning, word: cluster });
   }
   const { view } = await loadCluster(ports, cluster);
@@ -110,45 +111,47 @@ async function accept(
   const seen = server?.report?.restored ?? null;
   await fileWish(ports, cluster, {
     verb: 'restore',
-    message: `${ports.user} accepts what was restored`,
+    message: `${ports.user} accepted the restore`,
     grant: (state) => {
       demandRestored(state);
       if (seen?.state !== 'reached' || seen.id !== state.restore?.current?.id) {
-        const sentence = `What was asked for is not there to be looked at yet. See: pgswarm why ${cluster}`;
+        const sentence = `Cannot accept the restore: the recovery target has not been reached. See: pgswarm why ${cluster}`;
         throw refusal('NotRestored', sentence);
       }
       return restoreDecided(state, 'accept');
     },
   });
   await untilOver(ports, cluster, wait);
-  ports.output.print(`${cluster} goes on with what was restored. See: pgswarm status ${cluster}`);
+  ports.output.print(
+    `Restore accepted: ${cluster} is running with the restored data. See: pgswarm status ${cluster}`,
+  );
   return DONE;
 }
 
 async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions): Promise<ExitCode> {
   const { before } = await fileWish(ports, cluster, {
     verb: 'restore',
-    message: `${ports.user} takes the restore back`,
+    message: `${ports.user} undid the restore`,
     grant: (state) => {
       if (state.restore?.decision === 'accepted') {
-        throw refusal('RestoreAccepted', 'The restore was accepted: there is no way back.');
+        throw refusal('RestoreAccepted', 'Cannot undo the restore: it has already been accepted.');
       }
       return restoreDecided(state, 'undo');
     },
   });
   if (before.restore === null) {
-    ports.output.print(`${cluster} is not being restored: there is nothing to take back.`);
+    ports.output.print(`Cluster ${cluster} has no restore to undo.`);
     return DONE;
   }
   await untilOver(ports, cluster, wait);
-  ports.output.print(`${cluster} goes on as it was before the restore.`);
+  ports.output.print(`Restore undone: ${cluster} is running with its previous data.`);
   return DONE;
 }
 
 /** Waits until the restore has ended and the primary accepts writes again. */
 const untilOver = async (ports: CliPorts, cluster: string, seconds: number): Promise<void> =>
   await until(ports, cluster, seconds, {
-    missed: `${cluster} does not accept writes yet`,
+    missed: `${cluster} to accept writes`,
     isReached: ({ view: { state, primary } }) =>
       state.restore === null && primary?.asPrimary != null,
     refused: () => null,
@@ -176,12 +179,15 @@ async function until(
 function refuseUnfit({ cluster, primary, paused, change, restore, request }: ClusterState): void {
   if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+    throw refusal(
+      'Paused',
+      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+    );
   }
   if (change !== null || request !== null) {
     throw refusal(
       'ChangeUnderWay',
-      `The primary of ${cluster} is being changed: try it in a moment.`,
+      `Cannot restore ${cluster}: a switchover or failover is in progress. Retry when it has finished.`,
     );
   }
   if (restore?.wanted != null || restore?.decision != null) throw underWay(cluster, restore);
@@ -189,16 +195,16 @@ function refuseUnfit({ cluster, primary, paused, change, restore, request }: Clu
 
 function demandRestored({ cluster, restore }: ClusterState): void {
   if (restore?.current == null) {
-    throw refusal(
-      'NotRestoring',
-      `Nothing was restored in ${cluster}: there is nothing to accept.`,
-    );
+    throw refusal('NotRestoring', `Cluster ${cluster} has no restore to accept.`);
   }
   if (restore.wanted !== null || restore.decision === 'undo') throw underWay(cluster, restore);
 }
 
 function underWay(cluster: string, { wanted, decision }: RestoreTask): Error {
-  const what = wanted === null ? `it was decided (${decision ?? ''})` : `asked for by ${wanted.by}`;
-  const sentence = `A restore of ${cluster} is under way, ${what}. See: pgswarm why ${cluster}`;
+  const what =
+    wanted === null
+      ? `it is being ${decision === 'undo' ? 'undone' : 'accepted'}`
+      : `requested by ${wanted.by}`;
+  const sentence = `A restore of ${cluster} is already in progress (${what}). See: pgswarm why ${cluster}`;
   return refusal('RestoreUnderWay', sentence);
 }

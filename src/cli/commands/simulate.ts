@@ -37,15 +37,15 @@ export async function run(
   const neighbours = await neighboursOn(store, cluster, found.lost, nodes);
   ports.output.print(
     format === undefined
-      ? whatIfText({ view, outcome, neighbours }, ports.output.paint)
+      ? whatIfText({ view, outcome, neighbours }, ports)
       : serialised({ ...outcome, neighbours }, format),
   );
   return DONE;
 }
 
 function unknownState({ silence }: Known, cluster: string): Error {
-  const reason = silence ?? `no operator has seen ${cluster} yet`;
-  const sentence = `How the servers are is not known, so nothing can be foretold: ${reason}`;
+  const reason = silence ?? `the operator has not processed ${cluster} yet`;
+  const sentence = `Cannot run the simulation because the state of the servers is unknown: ${reason}`;
   return refusal('StateUnknown', sentence);
 }
 

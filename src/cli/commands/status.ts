@@ -46,7 +46,7 @@ async function look(
   const statuses = views.map(({ status }) => status);
   if (format !== undefined) return serialised(statuses, format);
   const [only, ...others] = views;
-  if (only === undefined) return 'There is no cluster yet: pgswarm apply -f FILE makes one.';
+  if (only === undefined) return 'No clusters found. Create one with: pgswarm apply -f FILE';
   if (others.length === 0) return textOf(ports, only);
   if (replication) return views.map((view) => textOf(ports, view)).join('\n\n');
   const silence = only.silence === null ? '' : `\n\n${only.silence}`;

@@ -33,7 +33,7 @@ export async function run(
 ): Promise<ExitCode> {
   const { keyFile, file, verify = false } = options;
   if (keyFile === undefined || (file === undefined) === (options.directory === undefined)) {
-    output.note('To list a store, give --key-file and either --file or --directory.');
+    output.note('To list an off-site store, specify --key-file and either --file or --directory.');
     return WRONG_USAGE;
   }
   const secret = await readFile(keyFile, 'utf8').catch((error: unknown) => {
@@ -73,8 +73,8 @@ function bucketOf(file: string, output: Output): S3Place {
 
 function listingText({ databases, problem, isVerified }: StoreListing): string {
   const success = isVerified
-    ? 'Every object that a restore to latest needs was downloaded and decrypted.'
-    : 'Every object that a restore to latest needs is listed. To read them all, add --verify.';
+    ? 'All objects needed to restore to the latest point were downloaded and decrypted.'
+    : 'All objects needed to restore to the latest point are present. To check that they are readable, add --verify.';
   const verdict = problem === null ? success : `Cannot restore to latest: ${problem}`;
   return [...databases.map((each) => databaseText(each, problem)), fold(verdict, 0)].join('\n\n');
 }
@@ -92,7 +92,7 @@ function databaseText(database: DatabaseListing, overallProblem: string | null):
   const hidden = unreadable.length - UNREADABLE_SHOWN;
   const notes = [
     reaches === null
-      ? 'No backup leads to the newest timeline.'
+      ? 'No backup can be recovered to the latest timeline.'
       : `A restore from backup ${reaches.backup} reaches ${reaches.lsn} on timeline ${reaches.timeline}.`,
     ...(reaches === null || problem === null || problem === overallProblem
       ? []

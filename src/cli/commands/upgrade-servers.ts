@@ -25,7 +25,7 @@ export async function run(
   const { output } = ports;
   const { view } = await loadCluster(ports, cluster);
   if (view.spec.image !== null) {
-    const sentence = `The file of ${cluster} names the image of its servers, ${view.spec.image}: write another one there (spec.image) and apply it.`;
+    const sentence = `The cluster file of ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
     throw refusal('ImageDeclared', sentence);
   }
   const operatorImage = await ports.connect().operatorImage();
@@ -33,7 +33,7 @@ export async function run(
   if (image === null) {
     throw refusal(
       'NoOperator',
-      'There is no operator whose image could be taken: name one with --image.',
+      'Could not determine the image: the operator is not installed. Specify an image with --image.',
     );
   }
   const before = imageIn(view);
@@ -42,27 +42,30 @@ export async function run(
     isSameImage(before, image) &&
     !view.servers.some((each) => isDrifted(each, view))
   ) {
-    output.print(`The servers of ${cluster} run ${image} already.`);
+    output.print(`The servers of ${cluster} are already running ${image}.`);
     return DONE;
   }
   await requireItsPostgres(ports, image, view.spec);
   await fileWish(ports, cluster, {
     verb: 'upgrade',
-    message: `${ports.user} wants the servers to run ${image} instead of ${before ?? 'nothing'}`,
+    message: `${ports.user} requested a server upgrade from ${before ?? 'an unknown image'} to ${image}`,
     grant: (state) => {
       if (state.paused !== null) {
-        throw refusal('Paused', `${cluster} is paused; first: pgswarm resume ${cluster}`);
+        throw refusal(
+          'Paused',
+          `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
+        );
       }
       return state.image === image ? state : withImage(state, image);
     },
   });
-  output.note(`The servers get ${image}, one after the other, the primary last.`);
+  output.note(`Upgrading the servers to ${image}, one at a time, with the primary last.`);
   const reached = await waitUntilDone(ports, cluster, image, options.wait);
   const { primary } = reached.view.state;
   output.print(
     isForPerson(reached.view)
-      ? `The standbys run ${image}. ${primary ?? ''} is the primary and waits for you (update.primary: supervised): pgswarm restart ${cluster} ${primary ?? ''}, or promote another one.`
-      : `The servers of ${cluster} run ${image}.`,
+      ? `The standbys are running ${image}. The primary requires a manual restart (update.primary: supervised). Promote a standby, or run: pgswarm restart ${cluster} ${primary ?? ''}`
+      : `The servers of ${cluster} are running ${image}.`,
   );
   return DONE;
 }
@@ -83,7 +86,7 @@ async function waitUntilDone(
     return await waitFor(ports, {
       cluster,
       seconds,
-      missed: `the servers of ${cluster} do not all run ${image}`,
+      missed: `all servers of ${cluster} to run ${image}`,
       isReached: (known) => isDone(known, image),
       refused: ({ status }) => patience(refusedCondition(status), status.decision.because),
     });

@@ -5,6 +5,7 @@ import { formatDuration } from '../../core/spec/quantities';
 import { describe } from '../../core/steps';
 import { loadCluster, type Known } from '../cluster';
 import { DONE, type ExitCode } from '../exit';
+import { formatFailedCondition } from '../text/condition-text';
 import { fold, serialised, type Format, type Output } from '../text/output';
 import { type CliPorts } from '../ports';
 
@@ -23,7 +24,7 @@ export async function run(
     output.print(serialised(asValue(known), format));
     return DONE;
   }
-  output.print(output.paint('strong', fold('May it become primary by a switchover now?', 0)));
+  output.print(output.paint('strong', fold('Eligible for switchover:', 0)));
   for (const line of serverLines(known, output)) output.print(line);
   for (const line of failoverLines(known, output)) output.print(line);
   output.print('');
@@ -43,7 +44,7 @@ function asValue({ situation, view, status, silence }: Known) {
       ...fit.map(({ server, receivedLsn, priority }) => ({
         name: server.name,
         eligible: true,
-        because: `received up to ${receivedLsn}, priority ${priority}`,
+        because: `received WAL up to ${receivedLsn}, priority ${priority}`,
       })),
       ...rejected.map(({ server, because }) => ({ name: server, eligible: false, because })),
     ],
@@ -76,12 +77,12 @@ function failoverLines(known: Known, { paint }: Output): readonly string[] {
     `  ${name}  ${answer}  ${fold(because, name.length + 9).trimStart()}`;
   return [
     '',
-    paint('strong', fold(`May it take over by a failover when ${state.primary} is gone?`, 0)),
+    paint('strong', fold(`Eligible for failover if ${state.primary} fails:`, 0)),
     ...fit.map(({ server, receivedLsn, priority }, index) =>
       row(
         server.name,
         paint('good', 'yes'),
-        `${index === 0 ? 'it is the best' : `after ${fit[index - 1]?.server.name ?? ''}`}: received up to ${receivedLsn}, priority ${priority}`,
+        `${index === 0 ? 'best candidate' : `ranked after ${fit[index - 1]?.server.name ?? ''}`}: received WAL up to ${receivedLsn}, priority ${priority}`,
       ),
     ),
     ...rejected.map(({ server, because }) => row(server, paint('warn', 'no'), because)),
@@ -94,30 +95,34 @@ function leaseLines({ view, status: { lease, cluster } }: Known): readonly strin
   const primary = view.state.primary ?? 'the primary';
   if (lease === null) {
     return view.spec.failover.mode === 'manual'
-      ? [`Nobody takes over by itself (failover.mode is manual): pgswarm promote ${cluster} SERVER`]
-      : [`Nobody takes over yet: ${primary} has not confirmed that it works under a lease.`];
+      ? [
+          `Automatic failover is disabled (failover.mode is manual). To fail over, run: pgswarm promote ${cluster} SERVER`,
+        ]
+      : [`Automatic failover is not available yet: ${primary} has not acknowledged its lease.`];
   }
   const left = `${((lease.leftMs ?? 0) / 1000).toFixed(1)} s`;
   if (view.primary?.asPrimary == null) {
     const isOver = lease.leftMs === null || lease.leftMs === 0;
-    return isOver ? [] : [`The lease of ${primary} goes on for ${left}: nobody is named before.`];
+    return isOver
+      ? []
+      : [`No standby can be promoted until the lease of ${primary} expires in ${left}.`];
   }
   const { peers, ttlMs, leftMs, maySkip = 0 } = lease;
   const needed = peers.length - maySkip;
   const who = maySkip === 0 ? peers.join(' and ') : `${needed} of ${peers.join(', ')}`;
   const alone =
-    peers.length === 0
-      ? 'without an operator it goes on, since nobody could take over'
-      : `without an operator it goes on while ${who} promise${needed === 1 ? 's' : ''} to wait`;
-  const rest = leftMs === null ? '' : `, ${left} of it left`;
-  return [`${primary} works under a lease of ${formatDuration(ttlMs)}${rest}; ${alone}.`];
+    peers.length === 0 ? 'because no standby could replace it' : `as long as it can reach ${who}`;
+  const rest = leftMs === null ? '' : ` (${left} remaining)`;
+  return [
+    `${primary} holds a ${formatDuration(ttlMs)} lease${rest}. If no operator is reachable, ${primary} keeps accepting writes ${alone}.`,
+  ];
 }
 
 /** Evaluates the operator's rules locally against the leading operator's observation. */
 function decisionLines({ situation, status }: Known, { paint }: Output): readonly string[] {
   const { rule, because, steps, findings } = decide(situation);
   const title =
-    steps.length > 0 ? 'Now it does' : findings.length > 0 ? 'Now it waits' : 'Nothing to do';
+    steps.length > 0 ? 'Current action' : findings.length > 0 ? 'Waiting' : 'Nothing to do';
   const isSteady = rule === 'steady';
   const failures = status.conditions.filter(
     (each) => FAILURES.includes(each.reason) || (isSteady && each.status === 'False'),
@@ -129,13 +134,10 @@ function decisionLines({ situation, status }: Known, { paint }: Output): readonl
     ...findings
       .filter((finding) => finding.rule !== rule)
       .flatMap((finding) => [
-        `${paint('strong', 'It has also found')} ${paint('dim', `(${finding.rule})`)}:`,
+        `${paint('strong', 'Additional finding')} ${paint('dim', `(${finding.rule})`)}:`,
         fold(finding.because, 2),
       ]),
-    ...failures.flatMap(({ type, message }) => [
-      `${paint('bad', `not ${type}`)}:`,
-      fold(message, 2),
-    ]),
+    ...failures.map((each) => formatFailedCondition(each, new Date(situation.now), paint)),
   ];
 }
 

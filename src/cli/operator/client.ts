@@ -80,7 +80,7 @@ export async function getJson(connection: Duplex, path: string): Promise<unknown
     status = response.statusCode ?? 0;
     text = await textOf(response);
   } catch (error) {
-    const sentence = `The operator does not answer (${reasonOf(error)}). See: docker service ps pgswarm_operator`;
+    const sentence = `Could not reach the operator: ${reasonOf(error)}. See: docker service ps pgswarm_operator`;
     throw new OperatingError('transient', 'OperatorSilent', sentence, error);
   } finally {
     connection.destroy();
@@ -106,7 +106,7 @@ async function textOf(response: IncomingMessage): Promise<string> {
 
 const reasonOf = (error: unknown): string =>
   error instanceof Error && error.name === 'AbortError'
-    ? `nothing came within ${ANSWER_TIMEOUT_MS / 1000} s`
+    ? `timed out after ${ANSWER_TIMEOUT_MS / 1000} s`
     : messageOf(error);
 
 function answerOf(status: number, text: string): unknown {
@@ -118,7 +118,7 @@ function answerOf(status: number, text: string): unknown {
     throw new OperatingError(kind, answer.code ?? 'OperatorError', answer.message ?? text);
   } catch (error) {
     if (error instanceof OperatingError) throw error;
-    const sentence = `The operator answered with status ${status} and something that is not JSON. Are it and this command of the same version?`;
+    const sentence = `The operator returned invalid JSON (HTTP status ${status}). Check that the operator and the CLI are the same version.`;
     throw new OperatingError('refused', 'OperatorError', sentence, error);
   }
 }

@@ -103,7 +103,7 @@ export class DockerExec {
       return { exec, stream: await exec.start({ ...hijacked, Tty }) };
     } catch (error) {
       refused.abort();
-      throw dockerError(error, `\`docker exec\` in the operator's container`, this.#address);
+      throw dockerError(error, '`docker exec` (operator container)', this.#address);
     }
   }
 
@@ -114,11 +114,11 @@ export class DockerExec {
       await this.#version.agree();
       found = await this.#engine.listContainers({ filters });
     } catch (error) {
-      throw dockerError(error, 'looking for the operator', this.#address);
+      throw dockerError(error, 'GET /containers/json', this.#address);
     }
     const [container] = found;
     if (container !== undefined) return this.#engine.getContainer(container.Id);
-    const sentence = `No operator runs on the manager at ${this.#address}. Start it: pgswarm install`;
+    const sentence = `No operator is running on the manager at ${this.#address}. To install the operator, run: pgswarm install`;
     // The error is transient because Swarm may be replacing the container.
     throw new OperatingError('transient', 'OperatorMissing', sentence);
   }

@@ -9,7 +9,7 @@ import { createProgress } from '../text/progress';
 const LINES_KEPT = 15;
 const NOTHING: Layers = new Map();
 
-/** `attempt` names the operation in the error message, for example `Building pgswarm`. */
+/** Prints Docker's progress. `attempt` completes "Could not …", for example `build pgswarm`. */
 export async function follow(ports: CliPorts, messages: Messages, attempt: string): Promise<void> {
   const show = createProgress(ports);
   let step: string | null = null;
@@ -42,20 +42,20 @@ function failed({ output }: CliPorts, attempt: string, failure: Failure): Error 
   for (const line of said) output.note(`  ${line.trimEnd()}`);
   // Docker's error repeats the step's command, which can be very long. Keep only the exit code.
   const code = /returned a non-zero code: (\d+)/.exec(error)?.[1];
-  const why = code === undefined ? error : `${step ?? 'a step'} ended with ${code}`;
+  const why = code === undefined ? error : `${step ?? 'a step'} failed with exit code ${code}`;
   const all = [...said, error].join('\n');
   const hint = HINTS.find(([pattern]) => pattern.test(all))?.[1] ?? '';
-  return refusal('DockerFailed', `${attempt} has failed: ${why.replace(/\.?$/, '.')}${hint}`);
+  return refusal('DockerFailed', `Could not ${attempt}: ${why.replace(/\.?$/, '.')}${hint}`);
 }
 
 /** Hints for common Docker errors. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [
     /no basic auth|unauthorized|authentication required|denied: /i,
-    ' The registry wants to know who you are: run `docker login` for it first.',
+    ' The registry requires authentication. Run `docker login` first.',
   ],
   [
     /failure resolving|could not resolve|unable to connect|dial tcp/i,
-    ' The build has no way to the internet: try --network host, or a machine that has one.',
+    ' The build could not reach the internet. Try --network host, or build on a machine with internet access.',
   ],
 ];

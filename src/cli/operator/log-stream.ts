@@ -6,7 +6,7 @@ import { type CliPorts, type LogOptions } from '../ports';
 
 /** Idle timeout. The manager waits for every node that ran the service, even unreachable ones. */
 const SILENT_MS = 10_000;
-const NOT_WHOLE = 'A node has not answered: lines may be missing.';
+const NOT_WHOLE = 'The log may be incomplete because a node did not respond.';
 
 /**
  * Calls `found` for each line until the log ends or the user presses Ctrl-C. When not following the

@@ -49,7 +49,7 @@ async function find({ output }: CliPorts, registry: string): Promise<Credentials
   try {
     return await loginOf(registry);
   } catch (error) {
-    output.note(`${messageOf(error)} pgswarm goes on without them.`);
+    output.note(`${messageOf(error)} Continuing without registry credentials.`);
     return null;
   }
 }

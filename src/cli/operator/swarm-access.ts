@@ -65,7 +65,7 @@ async function createSecret(docker: Docker, name: string, value: string): Promis
     await docker.post('/secrets/create', { body });
   } catch (error) {
     if (!hasCode(error, 'AlreadyExists')) throw error;
-    const text = `There is a Docker secret ${name} already, and secrets cannot be changed: use another name, or remove it first (docker secret rm ${name}).`;
+    const text = `Docker secret ${name} already exists and cannot be modified. Use a different name, or remove the secret first (docker secret rm ${name}).`;
     throw new OperatingError('refused', 'SecretExists', text, error);
   }
 }

@@ -44,11 +44,11 @@ export async function waitForOperators(ports: CliPorts, wait: OperatorsWait): Pr
     const problem = patience(refused, trouble ?? '');
     if (problem !== null) throw stuck(problem.message, wait);
     if (nowMs - startedMs >= wait.seconds * 1000) {
-      const text = `The operators do not all run after ${wait.seconds} s: ${progress.sentence}. ${GOES_ON}`;
+      const text = `Timed out after ${wait.seconds} s waiting for the operators to start: ${progress.sentence}. ${GOES_ON}`;
       throw refusal('NotReachedInTime', text);
     }
     if (!(await clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', `No longer waiting. ${GOES_ON}`);
+      throw refusal('Interrupted', `Interrupted. ${GOES_ON}`);
     }
   }
 }
@@ -63,7 +63,7 @@ async function look(ports: CliPorts, { known }: OperatorsWait): Promise<Seen> {
   const installation = ports.connect().installation();
   try {
     const service = await installation.service();
-    if (service === null) throw refusal('NotInstalled', 'Somebody has removed the operators.');
+    if (service === null) throw refusal('NotInstalled', 'The operator service no longer exists.');
     const tasks = await installation.tasks();
     const progress = progressOf(service, tasks);
     if (progress.kind === 'stopped') return { progress, trouble: troubleIn(tasks, known) };
@@ -78,25 +78,25 @@ async function look(ports: CliPorts, { known }: OperatorsWait): Promise<Seen> {
 
 // ── error messages ───────────────────────────────────────────────────────────────────────────
 
-const GOES_ON = 'Swarm goes on; see: docker service ps pgswarm_operator';
-const GO_BACK = 'Go back to those from before: docker service rollback pgswarm_operator';
+const GOES_ON = 'The rollout continues in the background. See: docker service ps pgswarm_operator';
+const GO_BACK = 'Roll back with: docker service rollback pgswarm_operator';
 
 function stopped(
   { outcome }: Extract<Progress, { kind: 'stopped' }>,
   trouble: string | null,
   wait: OperatorsWait,
 ): OperatingError {
-  const why = trouble ?? 'it does not say why';
+  const why = trouble ?? 'no reason reported';
   const text =
     outcome === 'rolled back'
-      ? `Swarm could not start the new operators, and has gone back to those from before (${why}).`
-      : `Swarm could not start the new operators, and has stopped there (${why}). ${GO_BACK}.`;
+      ? `Could not start the new operators (${why}). Swarm rolled back the update.`
+      : `Could not start the new operators (${why}). Swarm paused the update. ${GO_BACK}.`;
   return refusal('OperatorsFail', `${text} ${remedyFor(why, wait)}`);
 }
 
 function stuck(trouble: string, wait: OperatorsWait): OperatingError {
   const way = wait.isFirst ? '' : ` ${GO_BACK}.`;
-  const text = `Swarm cannot start an operator (${trouble}), and tries again.${way}`;
+  const text = `Could not start an operator (${trouble}). Swarm will keep retrying.${way}`;
   return refusal('OperatorsFail', `${text} ${remedyFor(trouble, wait)}`);
 }
 
@@ -104,10 +104,11 @@ function remedyFor(trouble: string, { image }: OperatorsWait): string {
   if (/no such image/i.test(trouble)) {
     const login = isLocal(image)
       ? ''
-      : ` A private registry wants a login first: ${loginFor(image)}`;
-    return `Bring the image to every manager (pgswarm image load ${image}), or name one that a registry has.${login}`;
+      : ` If the registry is private, log in first: ${loginFor(image)}`;
+    return `Copy the image to every manager (pgswarm image load ${image}), or use an image from a registry.${login}`;
   }
-  if (/bind source path does not exist/.test(trouble)) return 'Every manager needs that folder.';
+  if (/bind source path does not exist/.test(trouble))
+    return 'The mounted directory must exist on every manager.';
   if (/port already in use/.test(trouble)) return 'Choose a port that is free on every manager.';
   return 'See: docker service logs pgswarm_operator';
 }

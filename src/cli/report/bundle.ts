@@ -139,11 +139,13 @@ async function printed(
 
 function readmeOf({ now, user }: CliPorts, cluster: string, missing: readonly string[]): string {
   const lines = [
-    `A report on the cluster ${cluster}, made by pgswarm ${version()} for ${user} at ${now().toISOString()}.`,
+    `Support bundle for cluster ${cluster}, created by ${user} with pgswarm ${version()} at ${now().toISOString()}.`,
     '',
-    'Passwords, keys and whatever looks like one read [hidden]. Queries in the logs may still',
-    'contain data: look through logs/ before you hand this to somebody.',
-    ...(missing.length === 0 ? [] : ['', 'Not to be had:', ...missing.map((each) => `- ${each}`)]),
+    'Passwords, keys and similar values have been replaced with [hidden].',
+    'Logged queries may still contain sensitive data. Review logs/ before sharing this bundle.',
+    ...(missing.length === 0
+      ? []
+      : ['', 'Files that could not be collected:', ...missing.map((each) => `- ${each}`)]),
     '',
   ];
   return lines.join('\n');

@@ -1,4 +1,5 @@
 /** The part of `pgswarm status` that lists problems, missing evidence and warnings. */
+import { conditionHeadline } from '../../core/conditions/headlines';
 import { AWAITING_EVIDENCE } from '../../core/conditions/tracking';
 import { SERVER_UNAVAILABLE } from '../../core/conditions/verdict';
 import { type Condition, type Status } from '../../core/status';
@@ -18,16 +19,28 @@ export function conditionLines(
   const labelled = (label: string, text: string): string =>
     fold(`${paint('warn', label)}: ${text}`, 2).trimStart();
   return [
-    ...failed.map((each) => failureText(each, now, paint)),
+    ...failed.map((each) => formatFailedCondition(each, now, paint)),
     ...[...new Set(unknown.map(({ message }) => message))].map((message) => {
       const types = unknown.filter((each) => each.message === message).map(({ type }) => type);
-      return labelled('unknown', `${types.join(', ')} (${message})`);
+      return labelled('Could not check', `${types.join(', ')} (${message})`);
     }),
-    ...warnings.map(({ message }) => labelled('warning', message)),
+    ...warnings.map(({ message }) => labelled('Warning', message)),
   ];
 }
 
-function failureText({ type, reason, message, since }: Condition, now: Date, paint: Paint): string {
-  const age = since === undefined ? '' : `, since ${ago(since, now)}`;
-  return `${paint('warn', `not ${type}`)}: ${reason}${age}\n${fold(message, 2)}`;
+/** Formats a false condition with its headline, cause and runbook. */
+export function formatFailedCondition(
+  { type, reason, message, since }: Condition,
+  now: Date,
+  paint: Paint,
+): string {
+  const age = since === undefined ? '' : ` (for ${ago(since, now)})`;
+  return [
+    fold(
+      `${paint('warn', 'Warning')}: ${conditionHeadline({ type, reason })}${age}`,
+      2,
+    ).trimStart(),
+    fold(message, 2),
+    paint('dim', fold(`Runbook: docs/runbooks/${type}.md (${reason})`, 2)),
+  ].join('\n');
 }

@@ -9,12 +9,17 @@ export interface Description {
 
 export const COMMANDS = {
   doctor: {
-    does: 'Checks the Swarm and says what is missing or wrong, and what to do: managers, nodes, subnets, ports, operators. Disk and log settings are checked only on the node that you ask. Changes nothing. Exit code 1 if there is a problem.',
+    does: 'Checks the managers, nodes, subnets, ports and operators of the Swarm, and suggests a fix for each problem. Disk space and log settings are checked only on the connected node. Makes no changes. Exits with code 1 if it finds an error.',
     summary: 'check the Swarm',
     examples: ['pgswarm doctor', 'DOCKER_HOST=ssh://n2 pgswarm doctor', 'pgswarm doctor -o json'],
   },
+  init: {
+    does: 'Inspects the Swarm and prints a cluster file for production use, with up to three nodes, free ports, an endpoint, nightly backups, a weekly restore drill and memory settings. With three nodes, replication is synchronous. Makes no changes.',
+    summary: 'generate a cluster file for this Swarm',
+    examples: ['pgswarm init orders > orders.yaml'],
+  },
   validate: {
-    does: 'Checks files and lists all errors. Works without Docker; if Docker can be reached, it also checks for conflicts with existing clusters.',
+    does: 'Validates cluster files and lists all errors. Docker is not required, but if it is reachable, the command also checks for conflicts with existing clusters.',
     summary: 'check a cluster file',
     examples: [
       'pgswarm validate -f examples/pair.yaml',
@@ -22,13 +27,13 @@ export const COMMANDS = {
     ],
   },
   plan: {
-    does: 'Shows what applying a file would change: the fields, and every step in the Swarm with its rule and the time without writes. Changes nothing.',
+    does: 'Shows what applying a cluster file would do: the changed fields, the steps that the operator would take, and the expected write downtime. Makes no changes.',
     summary: 'show what applying a file would change',
     examples: ['pgswarm plan -f examples/pair.yaml', 'pgswarm plan -f orders.yaml -o json'],
   },
   apply: {
-    does: 'Checks a file and applies it to its cluster, which is created if it does not exist. The operator does the rest; with --wait, the command shows the progress until the cluster is ready.',
-    summary: 'create a cluster or change it',
+    does: 'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready.',
+    summary: 'create or update a cluster',
     examples: [
       'pgswarm apply -f examples/pair.yaml --wait',
       'pgswarm apply -f orders.yaml --dry-run',
@@ -36,7 +41,7 @@ export const COMMANDS = {
     ],
   },
   status: {
-    does: 'Shows the servers with their roles and lag, all problems with their reasons, and the last change of the primary. Without a name it lists all clusters.',
+    does: 'Shows the role and lag of each server, any problems, and the last switchover or failover. Without a cluster name, lists all clusters.',
     summary: 'show the state of a cluster',
     examples: [
       'pgswarm status',
@@ -46,12 +51,12 @@ export const COMMANDS = {
     ],
   },
   why: {
-    does: 'Shows for every server whether it could become primary now, and if not, why; and what the operator is doing or waiting for.',
+    does: 'Explains whether each server is eligible for promotion, and what the operator is doing or waiting for.',
     summary: 'explain the state of a cluster',
     examples: ['pgswarm why orders', 'pgswarm why orders -o yaml'],
   },
   simulate: {
-    does: 'Predicts what would happen if nodes or servers failed now: which server would become primary, what could be lost, how long writes would be interrupted, and which other clusters would be affected. Uses the operator’s own rules. Changes nothing.',
+    does: 'Predicts what would happen if nodes or servers failed now: which server would become primary, how much data could be lost, how long writes would be interrupted, and which other clusters would be affected. Uses the same rules as the operator. Makes no changes.',
     summary: 'predict the effect of a failure',
     examples: [
       'pgswarm simulate orders --lose n1',
@@ -60,13 +65,13 @@ export const COMMANDS = {
     ],
   },
   connect: {
-    does: 'Prints a URI for applications. It contains all servers, so that clients find the primary, also after a failover (target_session_attrs).',
+    does: 'Prints a connection URI for applications. If the cluster has an endpoint, the URI contains one endpoint address, which routes connections to the current primary. Otherwise, or with --direct, the URI lists the servers and sets target_session_attrs, so that clients find the primary even after a failover.',
     summary: 'print the URI for applications',
     examples: ['pgswarm connect orders', 'psql "$(pgswarm connect orders --with-password)"'],
   },
   events: {
-    does: 'Shows what was decided about a cluster, and by which rule or person, newest last.',
-    summary: 'show what happened',
+    does: 'Shows the history of operator decisions and user requests for a cluster, oldest first.',
+    summary: 'show the event history',
     examples: [
       'pgswarm events orders',
       'pgswarm events orders --since 2h --long',
@@ -74,22 +79,22 @@ export const COMMANDS = {
     ],
   },
   page: {
-    does: 'Prints a link to the web page, which shows all clusters live. Anyone who has the link can see the page. pgswarm install --page turns it on.',
+    does: 'Prints a link to the web page, which shows the live status of all clusters. Anyone with the link can view the page. Enable the page with pgswarm install --page.',
     summary: 'print the link to the web page',
     examples: ['pgswarm page', 'xdg-open "$(pgswarm page)"'],
   },
   logs: {
     does: 'Shows the logs of PostgreSQL and pgswarm on the servers.',
-    summary: 'show the logs of the servers',
+    summary: 'show server logs',
     examples: ['pgswarm logs orders', 'pgswarm logs orders pg1 -f --tail 10'],
   },
   report: {
-    does: 'Creates a support bundle: one file with the status, the cluster file, events, what the operator has seen and decided, Docker’s view, and the ends of the logs. Passwords and keys are removed; logs can still contain data from queries.',
+    does: "Creates a support bundle with the status, the cluster file, events, the operator's observations and decisions, Docker diagnostics and recent logs. Passwords and keys are redacted, but logs can still contain data from queries.",
     summary: 'create a support bundle',
     examples: ['pgswarm report orders', 'pgswarm report orders -o /tmp/orders.tar.gz'],
   },
   archive: {
-    does: 'Pauses archiving, for example for maintenance of the archive volume, or resumes it. WAL is kept on the data volume meanwhile. The pause ends automatically.',
+    does: 'Pauses or resumes WAL archiving, for example for maintenance of the archive volume. While archiving is paused, WAL accumulates on the data volume. The pause expires automatically.',
     summary: 'pause or resume archiving',
     examples: [
       'pgswarm archive pause orders',
@@ -98,7 +103,7 @@ export const COMMANDS = {
     ],
   },
   backup: {
-    does: 'Takes a backup, on a standby if possible, and verifies it. The other servers copy it. Ctrl-C stops waiting, not the backup.',
+    does: 'Takes a backup, on a standby if possible, and verifies it. The backup is then copied to the other servers. If you press Ctrl-C, the backup continues in the background.',
     summary: 'take a backup',
     examples: [
       'pgswarm backup orders',
@@ -108,7 +113,7 @@ export const COMMANDS = {
     ],
   },
   load: {
-    does: 'Restores one database from a dump into the running primary. An existing database is refused, or with --replace kept until the new one is complete. Roles are not restored. Ctrl-C stops waiting, not the restore.',
+    does: 'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. Roles are not restored. If you press Ctrl-C, the load continues in the background.',
     summary: 'restore a database from a dump',
     examples: [
       'pgswarm load orders 20261121T050000Z --database app',
@@ -125,12 +130,12 @@ export const COMMANDS = {
     ],
   },
   drill: {
-    does: 'Tests the backups: restores the newest one and all WAL into a copy, reads every table, runs the query in spec.backup.drill, and deletes the copy. Ctrl-C stops waiting, not the test.',
-    summary: 'test the backups',
+    does: 'Runs a restore drill: restores the latest backup and all WAL into a temporary copy, reads every table, runs the query in spec.backup.drill, and deletes the copy. If you press Ctrl-C, the drill continues in the background.',
+    summary: 'run a restore drill',
     examples: ['pgswarm drill orders', 'pgswarm drill orders --server pg2'],
   },
   restore: {
-    does: 'Restores the whole cluster to a point in time. Writes stop, and you check the restored data before anyone else can use it. Then --accept keeps it, --undo returns to the data from before, and another point replaces it. With --preview a copy is restored instead, and the cluster is not touched.',
+    does: 'Performs point-in-time recovery of the whole cluster. Applications cannot connect while you inspect the restored data. You can then keep it with --accept, return to the previous data with --undo, or try a different recovery target. With --preview, restores a temporary copy and leaves the cluster unchanged.',
     summary: 'restore a cluster to a point in time',
     examples: [
       'pgswarm restore orders --time 2026-11-21T17:14:59Z',
@@ -150,13 +155,13 @@ export const COMMANDS = {
     ],
   },
   delete: {
-    does: 'Deletes a cluster: its services, network, secrets and records. The volumes with the data stay on their nodes, unless you add --volumes.',
+    does: 'Deletes the services, network, secrets and records of a cluster. Volumes are kept unless you specify --volumes.',
     summary: 'delete a cluster',
     examples: ['pgswarm delete orders', 'pgswarm delete orders --volumes --yes'],
   },
   promote: {
-    does: 'Makes another server the primary now: by a switchover, or by a failover if the primary is gone. If that is not safe, it is refused with the reason, and nothing changes. Afterwards the command says what to write into the cluster file.',
-    summary: 'make another server the primary',
+    does: 'Promotes a standby by switchover, or by failover if the primary is down. An unsafe promotion is rejected with an explanation and changes nothing. On success, the command shows how to update the cluster file.',
+    summary: 'promote a standby to primary',
     examples: [
       'pgswarm promote orders pg2',
       'pgswarm promote orders pg2 --accept-data-loss',
@@ -164,18 +169,18 @@ export const COMMANDS = {
     ],
   },
   pause: {
-    does: 'Stops all automatic changes to a cluster, for example during maintenance. PostgreSQL goes on, but a failed primary is not replaced.',
+    does: 'Suspends all automatic changes to a cluster, for example during maintenance. PostgreSQL keeps running, but automatic failover is disabled.',
     summary: 'stop all automatic changes',
     examples: ['pgswarm pause orders'],
   },
   resume: {
-    does: 'Ends a pause.',
-    summary: 'end a pause',
+    does: 'Resumes automatic management of a paused cluster.',
+    summary: 'resume a paused cluster',
     examples: ['pgswarm resume orders'],
   },
   password: {
-    does: 'Changes the password of a role that pgswarm has given one. Both passwords work until you finish the change, so that no client is locked out.',
-    summary: 'change a password',
+    does: 'Rotates a role password generated by pgswarm. Both passwords are valid until you finish the rotation, so that no client is locked out.',
+    summary: 'rotate a password',
     examples: [
       'pgswarm password orders app --rotate',
       'pgswarm password orders app --finish',
@@ -183,7 +188,7 @@ export const COMMANDS = {
     ],
   },
   fence: {
-    does: 'Stops PostgreSQL on one server and keeps it stopped, also after a restart of the node, until you unfence it. The data stays. If you fence the primary, all writes stop, and no other server takes over.',
+    does: 'Stops PostgreSQL on one server and keeps it stopped, even across node restarts, until you unfence it. The data is kept. Fencing the primary stops all writes and does not trigger a failover.',
     summary: 'keep a server stopped',
     examples: ['pgswarm fence orders pg2', 'pgswarm fence orders pg1 --yes'],
   },
@@ -193,17 +198,17 @@ export const COMMANDS = {
     examples: ['pgswarm unfence orders pg2'],
   },
   restart: {
-    does: 'Restarts PostgreSQL on all servers, or on one: one standby after the other, then the primary. Writes are interrupted while the primary restarts.',
+    does: 'Restarts PostgreSQL on one server or on all servers. Standbys restart one at a time, followed by the primary. Writes are interrupted while the primary restarts.',
     summary: 'restart PostgreSQL',
     examples: ['pgswarm restart orders', 'pgswarm restart orders pg2'],
   },
   reclone: {
-    does: 'Clones a standby again from the primary, into its empty volume, or with --replace-data in place of its present data. That data is kept until the new copy streams, so the volume needs space for both.',
-    summary: 'clone a standby again',
+    does: 'Rebuilds a standby from the primary. Its data volume must be empty unless you specify --replace-data. The old data is kept until the standby is streaming again, so the volume needs space for both copies.',
+    summary: 'rebuild a standby from the primary',
     examples: ['pgswarm reclone orders pg2', 'pgswarm reclone orders pg2 --replace-data'],
   },
   image: {
-    does: 'Builds the image for operators and servers, and distributes it. build: creates it from this installation of pgswarm. push: sends it to the registry in its name. load: copies it to every node that does not have it, without a registry.',
+    does: 'Builds and distributes the image for operators and servers. "build" creates the image from this installation of pgswarm, "push" uploads it to a registry, and "load" copies it directly to every node that lacks it.',
     summary: 'build and distribute the image',
     examples: [
       'pgswarm image build',
@@ -215,7 +220,7 @@ export const COMMANDS = {
     ],
   },
   install: {
-    does: 'Starts the operator on every manager of the Swarm, and waits until all run. If pgswarm is installed already, only the options that you name are changed.',
+    does: 'Installs the operator on every Swarm manager and waits until all operators are running. If pgswarm is already installed, changes only the options that you specify.',
     summary: 'install the operator, or change its options',
     examples: [
       'pgswarm install --page',
@@ -225,12 +230,12 @@ export const COMMANDS = {
     ],
   },
   'root-key': {
-    does: 'Changes the root key, from which all keys and passwords are derived. Both are good until you finish the change, so that no client is locked out. Every server is restarted twice, the primary last.',
-    summary: 'change the root key',
+    does: 'Rotates the root key, from which all keys and passwords are derived. Both root keys are valid until you finish the rotation, so that no client is locked out. Every server is restarted twice, with the primary last.',
+    summary: 'rotate the root key',
     examples: ['pgswarm root-key --rotate', 'pgswarm root-key --finish', 'pgswarm root-key'],
   },
   upgrade: {
-    does: 'Upgrades the operators, one after the other, to the version of this program, or to --image. PostgreSQL is not restarted. If a new operator does not start, Swarm returns to the old version. With the name of a cluster, its servers get the operators’ image, the primary last.',
+    does: "Upgrades the operators, one at a time, to the version of this CLI or to --image. PostgreSQL is not restarted. If a new operator fails to start, Swarm rolls back the update. Given a cluster name, upgrades that cluster's servers to the operator image instead, with the primary last.",
     summary: 'upgrade the operators or the servers',
     examples: [
       'pgswarm upgrade',

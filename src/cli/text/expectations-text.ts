@@ -4,10 +4,10 @@ import { type View } from '../../core/situation';
 import { fold, table, type Paint } from './output';
 
 const FAULTS: Readonly<Record<Fault, string>> = {
-  container: 'its container dies',
-  node: 'its node is lost',
-  operatorLeader: '… that led the operators',
-  swarmLeader: '… that led the Swarm',
+  container: 'primary container',
+  node: 'primary node',
+  operatorLeader: 'primary node and leading operator',
+  swarmLeader: 'primary node and Swarm leader',
 };
 
 /** Explained in docs/reference/expectations.md. */
@@ -17,17 +17,15 @@ export function expectationsText(expected: Expectations, paint: Paint): string {
     FAULTS[fault],
     ...[bestMs, typicalMs, worstMs].map(secondsText),
   ]);
-  const lost = loss.bytesMax === 0 ? `nothing: ${loss.because}` : loss.because;
+  const lost = loss.bytesMax === 0 ? `none (${loss.because})` : loss.because;
   return [
-    paint('strong', 'What to expect of it'),
-    ...(rows.length === 0
-      ? []
-      : [indented(table(['NO WRITES WHEN', 'BEST', 'TYPICAL', 'WORST'], rows))]),
+    paint('strong', 'Expected write downtime, data loss and disk usage'),
+    ...(rows.length === 0 ? [] : [indented(table(['FAILURE', 'BEST', 'TYPICAL', 'WORST'], rows))]),
     ...[
       ...(caveat === null ? [] : [`failover: ${caveat}`]),
-      `lost by a failover: ${lost}`,
+      `data loss on failover: ${lost}`,
       `WAL on each data volume: ${wal.because}`,
-      `on each archive volume: ${archive.because}`,
+      `usage of each archive volume: ${archive.because}`,
     ].map((line) => `  ${fold(line, 4).trimStart()}`),
   ].join('\n');
 }

@@ -10,30 +10,31 @@ export function expectedLoss(view: View, target: ServerView): readonly string[] 
   const received = receivedBy(target);
   const primary = view.state.primary ?? 'the primary';
   if (received === null) {
-    const sentence = `How far ${target.name} has got is not known, so the loss cannot be named: it does not answer as a standby. See: pgswarm why ${view.spec.cluster}`;
+    const sentence = `Could not estimate the data loss: ${target.name} is not responding as a standby, so its LSN is unknown. See: pgswarm why ${view.spec.cluster}`;
     throw refusal('PositionUnknown', sentence);
   }
   const known = knownEnd(view);
   return [
-    `${target.name} has the WAL up to ${received}.`,
+    `${target.name} has received WAL up to ${received}.`,
     known === null
-      ? `How far ${primary} had got is not known to anybody: the loss may be of any size.`
-      : `${primary} is known to have reached ${known}, which is ${behindText(known, received)}.`,
-    `${heardText(view, primary)} What it has written since is not known.`,
+      ? `The last LSN of ${primary} is unknown, so any amount of data may be lost.`
+      : `The last known LSN of ${primary} is ${known}, which is ${behindText(known, received)} of ${target.name}.`,
+    `${heardText(view, primary)} It may have accepted further writes.`,
     ...guaranteeOf(view, target.name),
-    `All that ${target.name} has not is lost to the cluster. What ${primary} still holds of it is put aside when it comes back, and shown by pgswarm status.`,
+    `Transactions that ${target.name} has not received will be lost. If ${primary} rejoins, any WAL it still has for them will be saved and listed by pgswarm status.`,
   ];
 }
 
 function behindText(known: Lsn, received: Lsn): string {
   const bytes = lagBytes(known, received);
-  return bytes === 0 ? 'no more than that' : `${sizeText(bytes)} more`;
+  return bytes === 0 ? 'not ahead' : `${sizeText(bytes)} ahead`;
 }
 
 function heardText({ primary, nowMs, situation }: View, name: string): string {
-  if (primary?.lastSeenMs == null) return `The operator’s leader has not heard ${name} at all.`;
+  if (primary?.lastSeenMs == null)
+    return `${name} has never reported to the current leading operator.`;
   const since = new Date(Date.parse(situation.now) - (nowMs - primary.lastSeenMs)).toISOString();
-  return `${name} was last heard ${ago(since, new Date(situation.now))} ago.`;
+  return `${name} last reported ${ago(since, new Date(situation.now))} ago.`;
 }
 
 /** States whether synchronous replication guarantees that `server` has all acknowledged commits. */
@@ -42,8 +43,8 @@ function guaranteeOf({ state }: View, server: string): readonly string[] {
   if (set === null) return [];
   const hasAll = set.names.includes(server) && set.number === set.names.length;
   return hasAll
-    ? [`Every commit that a client was told of is on ${server}.`]
+    ? [`${server} has every acknowledged commit.`]
     : [
-        `Clients were told of commits as soon as ${set.number} of ${set.names.join(', ')} had them: some may be missing on ${server}.`,
+        `Commits were acknowledged once they reached ${set.number} of ${set.names.join(', ')}, so some may be missing on ${server}.`,
       ];
 }

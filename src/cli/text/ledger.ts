@@ -17,8 +17,14 @@ export function ledgerLines(
     (a, b) => Date.parse(a.at) - Date.parse(b.at) || a.term - b.term,
   );
   const earlier = all.length - LINES_MAX;
-  const before = earlier > 0 ? [`and ${earlier} earlier: pgswarm status ${cluster} -o json`] : [];
-  return [...all.slice(-LINES_MAX).map((loss) => lossText(loss, now)), ...before];
+  const before =
+    earlier > 0 ? [`${earlier} more not shown; see pgswarm status ${cluster} -o json`] : [];
+  const recent = all.slice(-LINES_MAX);
+  const needsReview = recent.some(
+    (loss) => loss.isGivenUp !== true && loss.isUnacknowledged !== true,
+  );
+  const runbook = needsReview ? ['Runbook: docs/runbooks/DataLost.md'] : [];
+  return [...recent.map((loss) => lossText(loss, now)), ...before, ...runbook];
 }
 
 function lossText(loss: Loss, now: Date): string {
@@ -26,13 +32,13 @@ function lossText(loss: Loss, now: Date): string {
   const when = `${headingOf(loss)} in term ${term}, ${ago(at, now)} ago`;
   if (measured !== null) return `${when}: ${measuredText(server, measured)}`;
   const size = estimatedBytes === null ? '' : `at least ${sizeText(estimatedBytes)}, `;
-  return `${when}: ${size}not verified by ${server}`;
+  return `${when}: ${size}not yet measured on ${server}`;
 }
 
 function headingOf({ measured, isGivenUp, isUnacknowledged }: Loss): string {
-  if (isGivenUp === true) return 'given up by a restore';
-  if (isUnacknowledged === true) return 'unconfirmed commits discarded';
-  return measured === null ? 'loss unknown' : 'lost';
+  if (isGivenUp === true) return 'data discarded by a restore';
+  if (isUnacknowledged === true) return 'unacknowledged commits discarded';
+  return measured === null ? 'possible data loss' : 'data lost';
 }
 
 /** Summarizes the data loss of a switchover or failover. */
@@ -40,11 +46,11 @@ export function lossSummary(change: LastChange): string {
   const size = sizeText(change.lostBytes);
   switch (lossVerdict(change)) {
     case 'none':
-      return 'nothing lost';
+      return 'no data lost';
     case 'measured':
       return `${size} lost`;
     case 'unknown':
-      return change.lostBytes === 0 ? 'loss unknown' : `loss unknown (at least ${size})`;
+      return change.lostBytes === 0 ? 'data loss unknown' : `data loss unknown (at least ${size})`;
   }
 }
 
@@ -52,7 +58,7 @@ function measuredText(server: string, loss: Divergence): string {
   const { transactions, bytes, fromLsn, toLsn, keptIn } = loss;
   const count =
     transactions === 0
-      ? 'no transaction'
+      ? 'no transactions'
       : `${transactions} transaction${transactions === 1 ? '' : 's'}`;
-  return `${count}, ${sizeText(bytes)} (${fromLsn}..${toLsn}), kept in ${keptIn} on ${server}`;
+  return `${count}, ${sizeText(bytes)} (${fromLsn}..${toLsn}); the discarded WAL is saved in ${keptIn} on ${server}`;
 }

@@ -171,8 +171,19 @@ export const serialised = (value: unknown, format: Format): string =>
 
 export const json = (value: unknown): string => JSON.stringify(value, null, 2);
 
-/** Indents text and wraps it at 80 characters, or at the terminal width if that is smaller. */
-export function fold(text: string, indent: number): string {
+/**
+ * Indents text and wraps it at 80 characters, or at the terminal width if that is smaller. Existing
+ * line breaks and the relative indentation of each line are preserved.
+ */
+export const fold = (text: string, indent: number): string =>
+  text
+    .trimEnd()
+    .split(/\r?\n/)
+    .map((line) => wrapLine(line.trim(), indent + line.length - line.trimStart().length))
+    .join('\n');
+
+function wrapLine(text: string, indent: number): string {
+  if (text === '') return '';
   const lines = [''];
   for (const word of text.split(' ')) {
     const line = lines.at(-1) ?? '';

@@ -14,7 +14,8 @@ export function createProgress({ output, clock }: CliPorts): (sentence: string) 
     const isNews = gist(sentence) !== gist(shown);
     const isOlder = sentence !== shown && nowMs - shownAtMs >= REPEAT_MS;
     if (!isNews && !isOlder) return;
-    output.note(`${sinceStart(nowMs - startedMs)}  ${sentence}`);
+    const prefix = `${sinceStart(nowMs - startedMs)}  `;
+    output.note(prefix + sentence.trimEnd().replaceAll('\n', `\n${' '.repeat(prefix.length)}`));
     shown = sentence;
     shownAtMs = nowMs;
   };

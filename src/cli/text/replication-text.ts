@@ -9,7 +9,9 @@ export function replicationText({ cluster, servers, primary }: Status, paint: Pa
   const standbys = servers.filter((server) => server !== first);
   return [
     `${paint('strong', cluster)}  ${primaryText(first)}`,
-    ...(standbys.length === 0 ? ['', 'It has no standby.'] : ['', standbyTable(standbys)]),
+    ...(standbys.length === 0
+      ? ['', 'The cluster has no standbys.']
+      : ['', standbyTable(standbys)]),
     ...remarks(standbys),
   ].join('\n');
 }
@@ -18,11 +20,11 @@ function primaryText(primary: ServerStatus | undefined): string {
   if (primary === undefined) return 'has no primary';
   const { name, receivedLsn, timeline } = primary;
   return receivedLsn === null
-    ? `primary ${name}, which does not answer`
+    ? `primary ${name} (not responding)`
     : `primary ${name} at ${receivedLsn} on timeline ${timeline ?? 'unknown'}`;
 }
 
-const HEAD = ['STANDBY', 'FROM', 'STATE', 'COMMITS WAIT', 'WAL', 'UP TO', 'BEHIND', 'DELAY'];
+const HEAD = ['STANDBY', 'FROM', 'STATE', 'SYNC STATE', 'WAL', 'LSN', 'BEHIND', 'DELAY'];
 
 const standbyTable = (standbys: readonly ServerStatus[]): string =>
   table(
@@ -39,7 +41,7 @@ const STATE_COLUMN = 2;
 /** Returns one row per WAL position. Only the first row has the per-standby columns. */
 function rowsOf(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
   const { from, state, synchronous, positions } = replication;
-  const about = [name, from, state, synchronous === undefined ? '-' : WAITING[synchronous]];
+  const about = [name, from, state, synchronous ?? '-'];
   const rows = POSITION_NAMES.flatMap((position) => {
     const { lsn, behindBytes, delayMs } = positions[position] ?? {};
     if (lsn === undefined || behindBytes === undefined) return [];
@@ -49,13 +51,6 @@ function rowsOf(name: string, replication: ReplicationStatus): readonly (readonl
   return rows.map((row, index) => [...(index === 0 ? about : about.map(() => '')), ...row]);
 }
 
-const WAITING: Readonly<Record<NonNullable<ReplicationStatus['synchronous']>, string>> = {
-  async: 'no',
-  potential: 'in reserve',
-  sync: 'yes',
-  quorum: 'for any',
-};
-
 const delayText = (delayMs: number | null): string => {
   if (delayMs === null) return '-';
   return delayMs < 1000 ? `${delayMs.toFixed(1)} ms` : `${(delayMs / 1000).toFixed(1)} s`;
@@ -63,7 +58,7 @@ const delayText = (delayMs: number | null): string => {
 
 function remarks(standbys: readonly ServerStatus[]): readonly string[] {
   const held = standbys.flatMap(({ name, replayHeldBy }) =>
-    replayHeldBy === undefined ? [] : [`${name} replays nothing: ${replayHeldBy}`],
+    replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
   );
   return held.length === 0 ? [] : ['', ...held.map((line) => fold(line, 2).trimStart())];
 }

@@ -48,7 +48,7 @@ function fieldsOf(spec: Spec): Field[] {
       ...(upstream === undefined ? [] : [[`spec.servers.${name}.upstream`, upstream] as const]),
     ]),
     ...bootstrapFields(spec),
-    ['spec.image', spec.image ?? 'the operator’s own'],
+    ['spec.image', spec.image ?? "the operator's image"],
     ...statedFields('spec.network', spec.network),
     ['spec.postgres.version', String(postgres.version)],
     ...Object.entries(postgres.parameters).map(([name, value]): Field => [

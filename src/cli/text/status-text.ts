@@ -47,7 +47,9 @@ function remarks(status: Status, now: Date): readonly string[] {
     ...upgradeText(status),
     ...(pause === null
       ? []
-      : [`paused by ${pause.by}, ${ago(pause.since, now)} ago; end it: pgswarm resume ${cluster}`]),
+      : [
+          `paused by ${pause.by} ${ago(pause.since, now)} ago; resume with: pgswarm resume ${cluster}`,
+        ]),
     ...(request === null ? [] : [requestText(request, now)]),
     ...(synchronous === null ? [] : [synchronousText(synchronous)]),
     ...followsText(status),
@@ -74,13 +76,13 @@ const endpointText = ({ endpoints = [] }: Status): readonly string[] =>
 const followsText = ({ servers }: Status): readonly string[] =>
   servers.flatMap(({ name, follows }) => {
     if (follows === undefined) return [];
-    const why = follows.because === undefined ? '' : ` for now: ${follows.because}`;
-    return [`${name} follows ${follows.server}${why}`];
+    const why = follows.because === undefined ? '' : ` temporarily: ${follows.because}`;
+    return [`${name} replicates from ${follows.server}${why}`];
   });
 
 const heldText = ({ servers }: Status): readonly string[] =>
   servers.flatMap(({ name, replayHeldBy }) =>
-    replayHeldBy === undefined ? [] : [`${name} replays nothing: ${replayHeldBy}`],
+    replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
   );
 
 /** Connection usage is shown once it reaches this fraction of a server's limit. */
@@ -90,8 +92,9 @@ const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
   servers.flatMap(({ name, connections }) => {
     const { used = 0, allowed = Infinity } = connections ?? {};
     if (used < CONNECTIONS_MANY * allowed) return [];
-    const way = used < allowed ? '' : `; a superuser gets in: pgswarm psql ${cluster} --superuser`;
-    return [`connections: ${used} of ${allowed} on ${name} are in use${way}`];
+    const way =
+      used < allowed ? '' : `; superusers can still connect: pgswarm psql ${cluster} --superuser`;
+    return [`connections: ${used} of ${allowed} in use on ${name}${way}`];
   });
 
 /** Shows the commit of the current spec, or the user who has overridden it with `apply`. */
@@ -103,7 +106,7 @@ function sourceText({ source, followed }: Status, now: Date): readonly string[] 
   if (followed === null || source.kind !== 'apply') return [];
   const { commit, path } = followed;
   return [
-    `applied by ${source.by}, ${ago(source.appliedAt, now)} ago; in Git it is as of ${describeCommit(commit)}, ${path}`,
+    `applied manually by ${source.by} ${ago(source.appliedAt, now)} ago, overriding ${path} in Git (${describeCommit(commit)})`,
   ];
 }
 
@@ -111,20 +114,20 @@ const upgradeText = ({ cluster, image, upgrade }: Status): readonly string[] =>
   upgrade === undefined
     ? []
     : [
-        `the servers run ${image ?? 'another image'}, the operator ${upgrade}: pgswarm upgrade ${cluster}`,
+        `the servers run ${image ?? 'a different image'}, but the operator runs ${upgrade}; upgrade with: pgswarm upgrade ${cluster}`,
       ];
 
 function drillText(drill: TrialResult, now: Date): string {
-  const verdict = drill.problem === null ? `good, ${outcomeText(drill)}` : 'it has failed';
-  const from = drill.isRemote === true ? ' from off site' : '';
-  return `last restore test${from}: ${ago(drill.at, now)} ago on ${drill.server}, ${verdict}`;
+  const verdict = drill.problem === null ? `passed, restored ${outcomeText(drill)}` : 'failed';
+  const from = drill.isRemote === true ? ' off-site' : '';
+  return `last${from} restore drill: ${ago(drill.at, now)} ago on ${drill.server}, ${verdict}`;
 }
 
 const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
   node === undefined
     ? []
     : [
-        `failover: up to 20s longer if ${node} is lost, which also leads the Swarm; pgswarm install --move-swarm-lead prevents that`,
+        `failover: takes up to 20s longer if ${node} fails, because it is also the Swarm leader; avoid this with: pgswarm install --move-swarm-lead`,
       ];
 
 /** Shows the best recovery window among the servers' archives. */
@@ -133,14 +136,14 @@ function recoveryText({ cluster, servers }: Status, now: Date): readonly string[
   if (best === null) return [];
   const { points, because } = best;
   if (points === null) {
-    return [`recovery: to no point in time, ${because ?? ''}; see pgswarm backups ${cluster}`];
+    return [
+      `point-in-time recovery: unavailable (${because ?? 'reason unknown'}); see pgswarm backups ${cluster}`,
+    ];
   }
   const text = ({ at, lsn }: WindowPoint): string =>
     at === null ? lsn : `${ago(at, now)} ago (${lsn})`;
   const gaps = because === null ? '' : `, with gaps`;
-  return [
-    `recovery: to every point from ${text(points.earliest)} to ${text(points.latest)}${gaps}`,
-  ];
+  return [`point-in-time recovery: from ${text(points.earliest)} to ${text(points.latest)}${gaps}`];
 }
 
 /** Smaller archive lag is not shown, because it is sampled only once a second. */
@@ -157,7 +160,7 @@ function archivesText({ servers }: Status): readonly string[] {
   const unknown = servers.filter(
     ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
   );
-  if (late.length + unknown.length === 0) return [`archives: each is ${current}`];
+  if (late.length + unknown.length === 0) return [`archives: all are ${current}`];
   const words = [
     ...(late.length === 0
       ? known.map(({ name }) => `${name} is ${current}`)
@@ -168,7 +171,7 @@ function archivesText({ servers }: Status): readonly string[] {
 }
 
 function offSiteText({ offSite }: Status): readonly string[] {
-  return offSite === undefined ? [] : [`off site: ${offSiteSummary(offSite)}`];
+  return offSite === undefined ? [] : [`off-site: ${offSiteSummary(offSite)}`];
 }
 
 /** Summarizes each subscription. The cause of a stall is shown in the condition instead. */
@@ -176,28 +179,29 @@ const subscriptionsText = ({ subscriptions = [] }: Status): readonly string[] =>
   subscriptions.map(({ name, tables, copied, copiedBytes, lagBytes, ...each }) => {
     const { errors, problem, lacksSince } = each;
     const failed = errors === 0 ? '' : `, ${errors} ${errors === 1 ? 'error' : 'errors'} so far`;
-    if (problem !== null) return `subscription ${name}: stands still${failed}`;
-    const size = copiedBytes === 0 ? '' : `, ${sizeText(copiedBytes)} of the next`;
-    const copy = copied === tables ? '' : `, ${copied} of ${tables} tables are copied${size}`;
-    const lag = lagBytes === null ? 'not known how far' : `${sizeText(lagBytes)} behind`;
-    const lack = lacksSince === undefined ? '' : ', may lack changes that were lost here';
+    if (problem !== null) return `subscription ${name}: stalled${failed}`;
+    const size = copiedBytes === 0 ? '' : ` (${sizeText(copiedBytes)} in progress)`;
+    const copy = copied === tables ? '' : `, ${copied} of ${tables} tables copied${size}`;
+    const lag = lagBytes === null ? 'lag unknown' : `${sizeText(lagBytes)} behind`;
+    const lack =
+      lacksSince === undefined ? '' : ', may be missing changes after data loss in this cluster';
     return `subscription ${name}: ${lag}${copy}${failed}${lack}`;
   });
 
 const seconds = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
 function requestText({ to, by, at, acceptsLoss }: PromotionRequest, now: Date): string {
-  const terms = acceptsLoss ? ', whatever is lost' : '';
-  return `asked for: ${to} as primary${terms}, by ${by}, ${ago(at, now)} ago`;
+  const terms = acceptsLoss ? ' (data loss accepted)' : '';
+  return `pending promotion: ${to}${terms}, requested by ${by} ${ago(at, now)} ago`;
 }
 
 function synchronousText({ wanted, guaranteed }: Synchronous): string {
   const fact =
     guaranteed === null
-      ? 'no commit is sure to be on a standby now'
+      ? 'commits are not currently guaranteed to be on a standby'
       : `every acknowledged commit is on ${guaranteed}`;
   if (wanted === guaranteed) return `synchronous: ${fact}`;
-  return `synchronous: ${fact}; changing to ${wanted ?? 'no standby'}`;
+  return `synchronous: ${fact}; changing to ${wanted ?? 'asynchronous replication'}`;
 }
 
 /** One line for each cluster. */
@@ -275,8 +279,9 @@ function changeText(change: LastChange, now: Date): string {
 export function changeFacts(change: LastChange): readonly string[] {
   const { kind, from, to, writeGapMs, areCommitsWaiting } = change;
   const moved = from === null ? to : `${from} → ${to}`;
-  const goesOn = areCommitsWaiting === true ? ', and commits wait for a standby still' : '';
-  const gap = writeGapMs === null ? [] : [`write gap ${Math.round(writeGapMs)} ms${goesOn}`];
+  const goesOn =
+    areCommitsWaiting === true ? ', commits are still waiting for a synchronous standby' : '';
+  const gap = writeGapMs === null ? [] : [`write downtime ${Math.round(writeGapMs)} ms${goesOn}`];
   const isFirst = kind === 'initialised' || kind === 'adopted';
   // A restore deliberately discards the data after its target. The ledger shows the amount.
   const lost = isFirst || kind === 'restore' ? [] : [lossSummary(change)];

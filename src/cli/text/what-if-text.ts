@@ -2,6 +2,8 @@
 import { type View } from '../../core/situation';
 import { describeManagers } from '../../core/what-if/managers';
 import { type CandidateJudged, type Outcome, type WhatIf } from '../../core/what-if/what-if';
+import { type CliPorts } from '../ports';
+import { formatRuleSuffix } from '../verbose';
 import { secondsText } from './expectations-text';
 import { fold, type Paint, type Tone } from './output';
 
@@ -18,22 +20,23 @@ interface Subject {
 }
 
 const TITLES: Readonly<Record<Outcome, readonly [Tone, (outcome: WhatIf) => string]>> = {
-  'goes-on': ['good', ({ primary }) => `${primary ?? ''} goes on`],
-  'commits-wait': ['bad', ({ primary }) => `${primary ?? ''} goes on, and its commits wait`],
-  pauses: ['warn', ({ primary }) => `${primary ?? ''} pauses`],
-  stops: ['bad', ({ primary }) => `${primary ?? ''} stops`],
-  promoted: ['good', ({ successor }) => `${successor ?? ''} takes over`],
-  waits: ['bad', () => 'nobody takes over'],
+  'goes-on': ['good', ({ primary }) => `${primary ?? ''} keeps accepting writes`],
+  'commits-wait': ['bad', ({ primary }) => `${primary ?? ''} keeps running, but commits block`],
+  pauses: ['warn', ({ primary }) => `${primary ?? ''} temporarily stops accepting writes`],
+  stops: ['bad', ({ primary }) => `${primary ?? ''} stops accepting writes`],
+  promoted: ['good', ({ successor }) => `${successor ?? ''} is promoted`],
+  waits: ['bad', () => 'No standby is promoted'],
 };
 
-export function whatIfText({ view, outcome, neighbours }: Subject, paint: Paint): string {
+export function whatIfText({ view, outcome, neighbours }: Subject, ports: CliPorts): string {
+  const { paint } = ports.output;
   const [tone, title] = TITLES[outcome.outcome];
   return [
     fold(`If ${lostText(view, outcome)} were lost now:`, 0),
     '',
     paint(tone, title(outcome)),
     fold(outcome.because, 2),
-    ...storyLines(outcome, paint),
+    ...storyLines(outcome, ports),
     ...candidateLines(outcome, paint),
     '',
     ...facts(view, outcome, neighbours).map((line) => `  ${fold(line, 4).trimStart()}`),
@@ -51,9 +54,9 @@ function lostText({ spec, swarm, state }: View, { lost }: WhatIf): string {
   return `${nodes.map(({ hostname }) => `node ${hostname}`).join(' and ')} (${of})`;
 }
 
-function storyLines({ story }: WhatIf, paint: Paint): readonly string[] {
+function storyLines({ story }: WhatIf, ports: CliPorts): readonly string[] {
   return story.flatMap(({ rule, because, does }) => [
-    `  ${fold(`· ${because} ${paint('dim', `[${rule}]`)}`, 4).trimStart()}`,
+    `  ${fold(`· ${because}${formatRuleSuffix(ports, rule)}`, 4).trimStart()}`,
     ...does.map((step) => fold(`→ ${step}`, 6)),
   ]);
 }
@@ -64,7 +67,7 @@ function candidateLines({ candidates }: WhatIf, paint: Paint): readonly string[]
     const answer = isFit ? paint('good', 'yes') : paint('warn', 'no');
     return `  ${server}  ${answer}  ${fold(because, server.length + 9).trimStart()}`;
   };
-  return ['', paint('strong', 'May it take over?'), ...candidates.map(row)];
+  return ['', paint('strong', 'Eligible for failover:'), ...candidates.map(row)];
 }
 
 function facts(view: View, outcome: WhatIf, neighbours: readonly Neighbour[]): readonly string[] {
@@ -77,20 +80,22 @@ function facts(view: View, outcome: WhatIf, neighbours: readonly Neighbour[]): r
     ...(outage === null
       ? []
       : [
-          `without writes: ${secondsText(outage.bestMs)} at best, ${secondsText(outage.typicalMs)} typically, ${secondsText(outage.worstMs)} at worst`,
+          `write downtime: ${secondsText(outage.bestMs)} at best, ${secondsText(outage.typicalMs)} typically, ${secondsText(outage.worstMs)} at worst`,
         ]),
-    ...(loss === null ? [] : [`lost: ${loss.because}`]),
-    `standbys left: ${left.join(', ') || 'none'}`,
+    ...(loss === null ? [] : [`data loss: ${loss.because}`]),
+    `remaining standbys: ${left.join(', ') || 'none'}`,
     ...(gone ? [`managers: ${describeManagers(managers)}`] : []),
     ...(isSwarmLeaderLost
-      ? ['there, too: the leader of Swarm; nothing can be written until Raft has elected']
+      ? [
+          'also affected: the Swarm leader; the cluster state cannot change until a new leader is elected',
+        ]
       : []),
     ...(isLeadingOperatorLost
-      ? ['there, too: the leading operator; another one takes over within 7 s']
+      ? ['also affected: the leading operator; another operator takes over within 7 s']
       : []),
     ...neighbours.map(({ cluster, server, isPrimary }) => {
-      const role = isPrimary ? ', its primary' : '';
-      return `there, too: ${server} of ${cluster}${role}; see pgswarm simulate ${cluster}`;
+      const role = isPrimary ? ' (primary)' : '';
+      return `also affected: ${server}${role} of cluster ${cluster}; see pgswarm simulate ${cluster}`;
     }),
   ];
 }

@@ -42,32 +42,32 @@ function point<Question extends keyof Answers>(
 }
 
 const POINTS: readonly Point[] = [
-  point('whether this is a manager of a Swarm', ['engine'], ({ engine }) => {
+  point('Swarm membership', ['engine'], ({ engine }) => {
     const trouble = swarmTrouble(engine);
     return trouble === null ? [] : [trouble];
   }),
-  point('how containers are confined', ['engine', 'operator'], findConfinement),
+  point('container security options', ['engine', 'operator'], findConfinement),
   point('the number of managers', ['nodes'], findManagerNumber),
-  point('whether all managers are up', ['nodes'], findUnreachable),
-  point('who leads the Swarm', ['nodes', 'clusters'], findSwarmLead),
-  point('where operators can run', ['nodes', 'engine'], findIdleManagers),
-  point('which nodes are away', ['nodes'], findAway),
-  point('whether host names repeat', ['nodes'], findNamesakes),
-  point('whether servers have their nodes', ['nodes', 'clusters'], findHomeless),
-  point('whether subnets overlap', ['nodes', 'networks', 'clusters'], findOverlaps),
+  point('manager reachability', ['nodes'], findUnreachable),
+  point('Swarm leader placement', ['nodes', 'clusters'], findSwarmLead),
+  point('manager availability', ['nodes', 'engine'], findIdleManagers),
+  point('node status', ['nodes'], findAway),
+  point('duplicate host names', ['nodes'], findNamesakes),
+  point('server placement', ['nodes', 'clusters'], findHomeless),
+  point('subnet overlaps', ['nodes', 'networks', 'clusters'], findOverlaps),
   point(
-    'whether ports are free',
+    'port conflicts',
     ['engine', 'nodes', 'services', 'tasks', 'containers', 'clusters'],
     findPorts,
   ),
-  point('where operators run', ['nodes', 'services', 'tasks', 'clusters'], findOperators),
-  point('whether servers start', ['nodes', 'services', 'tasks'], findStuckServers),
-  point('what the operators say', ['engine', 'operator', 'services'], findAnswer),
-  point('how full the disk is', ['engine', 'machine'], findDisk),
-  point('how large logs get', ['engine', 'containers'], findLogs),
-  point('the clock', ['engine'], findClock),
-  point('how large packets may be', ['engine', 'machine', 'networks', 'clusters'], findNarrowLink),
-  point('whether the nodes are alike', ['nodes'], findDifferences),
+  point('operator placement', ['nodes', 'services', 'tasks', 'clusters'], findOperators),
+  point('server startup', ['nodes', 'services', 'tasks'], findStuckServers),
+  point('operator health', ['engine', 'operator', 'services'], findAnswer),
+  point('disk space', ['engine', 'machine'], findDisk),
+  point('log size limits', ['engine', 'containers'], findLogs),
+  point('clock skew', ['engine'], findClock),
+  point('network MTU', ['engine', 'machine', 'networks', 'clusters'], findNarrowLink),
+  point('node versions and platforms', ['nodes'], findDifferences),
 ];
 
 /** Runs all checks and returns the findings, most severe first. */
@@ -95,7 +95,7 @@ export function diagnose(examined: Examined): readonly DoctorFinding[] {
 const unansweredFor = (because: string, abouts: readonly string[]): DoctorFinding => ({
   severity: 'error',
   code: 'NotAnswered',
-  what: `Docker does not answer all that pgswarm asks. Not known: ${listed(abouts)}.`,
+  what: `A Docker request failed, so these checks were skipped: ${listed(abouts)}.`,
   why: because,
   remedy: null,
 });

@@ -12,9 +12,9 @@ import { listed, type DoctorFinding } from './finding';
 const ENDLESS_DRIVER = 'json-file';
 
 const REMEDY =
-  'Write `"log-driver": "local"` into /etc/docker/daemon.json on every node and restart Docker there. It holds for containers that are made from then on.';
+  'Set `"log-driver": "local"` in /etc/docker/daemon.json on every node and restart Docker. The setting applies only to new containers.';
 const WHY =
-  'Logs are on the disk on which the volumes are: when it is full, PostgreSQL stops writing.';
+  'Container logs share a disk with the volumes. If the disk fills up, PostgreSQL stops accepting writes.';
 
 const isEndless = ({ driver, sizeMax }: LogExamined): boolean =>
   driver === ENDLESS_DRIVER && (sizeMax === null || Number.parseInt(sizeMax) <= 0);
@@ -31,12 +31,12 @@ export function findLogs({
   const endless = asked.filter(({ log }) => log !== null && isEndless(log));
   if (endless.length > 0) {
     const names = endless.map(({ service, name }) => service ?? name).toSorted();
-    const what = `On ${hostname} nothing limits the size of the logs of ${listed(names)}.`;
+    const what = `The logs of ${listed(names)} on ${hostname} have no size limit.`;
     return [{ severity: 'warning', code: 'LogsEndless', what, why: WHY, remedy: REMEDY }];
   }
   if (asked.length > 0 || loggingDriver !== ENDLESS_DRIVER) return [];
-  const what = `Docker on ${hostname} may keep logs without a limit.`;
-  const remedy = '`"log-driver": "local"` in /etc/docker/daemon.json sets one.';
+  const what = `Container logs on ${hostname} may have no size limit.`;
+  const remedy = 'To limit the log size, set `"log-driver": "local"` in /etc/docker/daemon.json.';
   return [{ severity: 'note', code: 'LogsUnknown', what, why: WHY, remedy }];
 }
 
@@ -55,9 +55,9 @@ export function findDisk({
     {
       severity: room.stage === 'full' ? 'error' : 'warning',
       code: 'DiskFilling',
-      what: `The disk of ${disk.folder} on ${engine.hostname} gets full: ${describeSpace(room)}.`,
-      why: 'Volumes are there unless they were made elsewhere. PostgreSQL stops writing before there is no disk space for its WAL.',
-      remedy: 'Free disk space: `docker system df` shows what Docker keeps there.',
+      what: `The disk that holds ${disk.folder} on ${engine.hostname} is filling up: ${describeSpace(room)}.`,
+      why: 'Volumes are stored on this disk by default. Writes are stopped before PostgreSQL runs out of space for WAL.',
+      remedy: "Free up disk space. Run `docker system df` to see Docker's disk usage.",
     },
   ];
 }

@@ -9,7 +9,7 @@ export const ENGINE_VERSION_MIN = '20.10';
 export const silence = (because: string): DoctorFinding => ({
   severity: 'error',
   code: 'DockerSilent',
-  what: 'Docker cannot be asked, so nothing is known of the Swarm.',
+  what: 'Could not query Docker, so no checks were run.',
   why: because,
   // Docker returns this error if it does not support the requested API version.
   remedy: /client version \S+ is too new/.test(because)
@@ -31,41 +31,41 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
     return trouble(
       'SwarmLocked',
       `The Swarm is locked on ${hostname}.`,
-      'A manager with autolock takes no part in anything after a restart until it is given the key.',
+      'With autolock enabled, a restarted manager cannot rejoin the Swarm until it is unlocked.',
       'Run `docker swarm unlock`; `docker swarm unlock-key` on another manager shows the key.',
     );
   }
   if (swarmState === 'pending' || swarmState === 'error') {
     return trouble(
       'SwarmNotJoined',
-      `${hostname} is not a working part of its Swarm: its state is ${swarmState}${swarmError === null ? '' : ` (${swarmError})`}.`,
-      'pgswarm keeps all its records in the store of the Swarm.',
-      'Look at the log of the Docker daemon there, or use another manager.',
+      `${hostname} is not an active Swarm member: its state is ${swarmState}${swarmError === null ? '' : ` (${swarmError})`}.`,
+      'pgswarm stores all of its state in the Swarm.',
+      'Check the Docker daemon log on this node, or connect to a different manager.',
     );
   }
   if (swarmState !== 'active') {
     return trouble(
       'SwarmInactive',
       `${hostname} is not in a Swarm.`,
-      'pgswarm runs as services of a Swarm and keeps all its records in its store.',
-      'Run `docker swarm init` on the first machine, and what it prints on the others.',
+      'pgswarm runs as Swarm services and stores all of its state in the Swarm.',
+      'Run `docker swarm init` on the first machine, then run the join command that it prints on the other machines.',
     );
   }
   if (!isManager) {
     const known = managers.length === 0 ? '' : ` (${listed(managers)})`;
     return trouble(
       'NotManager',
-      `${hostname} is a worker of its Swarm.`,
-      'Only managers answer for the Swarm, and operators run only there.',
-      `Name a manager${known} in DOCKER_HOST, or run \`docker node promote ${hostname}\` on one.`,
+      `${hostname} is a Swarm worker, not a manager.`,
+      'Only managers serve the Swarm API and run operators.',
+      `Set DOCKER_HOST to a manager${known}, or run \`docker node promote ${hostname}\` on a manager.`,
     );
   }
   if (swarmError !== null) {
     return trouble(
       'SwarmWithoutLeader',
-      `${hostname} cannot read the store of the Swarm: ${swarmError}`,
-      'More than half of the managers must be up. Until then nothing is changed, and no standby takes over.',
-      'Start the managers that are down. If they are gone for good: `docker swarm init --force-new-cluster` on one that is left.',
+      `Could not read the Swarm state on ${hostname}: ${swarmError}`,
+      'Swarm requires a quorum of more than half of its managers. Without quorum, neither changes nor failovers are possible.',
+      'Start the managers that are down. If they are permanently lost, run `docker swarm init --force-new-cluster` on a surviving manager.',
     );
   }
   return null;
@@ -82,9 +82,9 @@ export function findClock({ engine }: { readonly engine: EngineSeen }): DoctorFi
     {
       severity: 'warning',
       code: 'ClocksDiffer',
-      what: `The clock of ${hostname} is ${seconds} s ${clockAheadMs > 0 ? 'ahead of' : 'behind'} this machine’s.`,
-      why: 'Leases do not depend on clocks, but schedules, logs and the time that a restore goes back to do.',
-      remedy: 'Let every machine follow NTP: `timedatectl set-ntp true`.',
+      what: `The clock on ${hostname} is ${seconds} s ${clockAheadMs > 0 ? 'ahead of' : 'behind'} the local clock.`,
+      why: 'Clock skew affects schedules, log timestamps and point-in-time recovery targets. It does not affect leases.',
+      remedy: 'Enable NTP on every machine: `timedatectl set-ntp true`.',
     },
   ];
 }
@@ -112,10 +112,10 @@ export function findConfinement({ engine, operator }: Confined): DoctorFinding[]
       {
         severity: 'error',
         code: 'Rootless',
-        what: `Docker on ${hostname} runs without root.`,
-        why: `Rootless Docker has no overlay networks, over which servers and operators talk.`,
+        what: `Docker on ${hostname} is running in rootless mode.`,
+        why: 'Rootless Docker does not support overlay networks, which servers and operators need to communicate.',
         remedy:
-          'Use the Docker that runs as root: `sudo systemctl enable --now docker`, `docker context use default`, and make or join the Swarm with it.',
+          'Switch to the system Docker daemon (`sudo systemctl enable --now docker`, then `docker context use default`) and use it to create or join the Swarm.',
       },
     ];
   }
@@ -128,16 +128,17 @@ export function findConfinement({ engine, operator }: Confined): DoctorFinding[]
 const remapped = (hostname: string): DoctorFinding => ({
   severity: 'error',
   code: 'UsersRemapped',
-  what: `Docker on ${hostname} gives containers other users than the machine has (userns-remap).`,
-  why: `The operator’s root is then an ordinary user there, who may not use ${SOCKET}, and a service cannot be exempted.`,
+  what: `Docker on ${hostname} has user namespace remapping enabled (userns-remap).`,
+  why: `With remapping, the operator runs as an unprivileged host user that cannot access ${SOCKET}. Swarm services cannot opt out of remapping.`,
   remedy:
-    'Take `userns-remap` out of /etc/docker/daemon.json on the managers and restart Docker, before there is anything to lose: what Docker has made with one setting it does not find with the other.',
+    'Remove `userns-remap` from /etc/docker/daemon.json on the managers and restart Docker. Do this before storing any data, because existing Docker objects become inaccessible when the setting changes.',
 });
 
 const labelled = (hostname: string): DoctorFinding => ({
   severity: 'note',
   code: 'SocketLabelled',
-  what: `SELinux on ${hostname} may keep the operators from Docker’s socket.`,
-  why: `They need ${SOCKET}, and a stack file cannot exempt them: Swarm does not look at \`security_opt\`.`,
-  remedy: 'If they log “permission denied”, allow it in the policy of every manager.',
+  what: `SELinux on ${hostname} may deny the operators access to the Docker socket.`,
+  why: `The operators need ${SOCKET}. A stack file cannot exempt them from SELinux because Swarm ignores \`security_opt\`.`,
+  remedy:
+    'If the operators log "permission denied", allow access to the socket in the SELinux policy on every manager.',
 });

@@ -54,6 +54,8 @@ export interface NodeExamined extends NodeSeen {
   readonly engineVersion: string | null;
   /** `linux/x86_64`. */
   readonly platform: string | null;
+  /** Total memory of the node; absent if the node has not reported it. */
+  readonly memoryBytes?: number;
 }
 
 export interface NetworkExamined extends NetworkSeen {

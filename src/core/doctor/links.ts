@@ -29,9 +29,9 @@ export function findNarrowLink({
     {
       severity: 'warning',
       code: 'LinkNarrow',
-      what: `Packets between ${engine.hostname} and the other nodes have ${link.mtu} bytes at most (${link.name}); Docker counts on ${MTU_ASSUMED} in ${listed(untold)}.`,
-      why: 'Larger ones are cut in pieces or lost: then connections are made, but replication hangs.',
-      remedy: `For the operators’ network \`pgswarm install --mtu ${link.mtu}\`, for a cluster’s \`network: { mtu: ${link.mtu} }\` in its file. A network that exists has to be made anew; \`install\` and \`apply\` say how.`,
+      what: `Interface ${link.name} on ${engine.hostname} has an MTU of ${link.mtu}, but Docker assumes ${MTU_ASSUMED} for ${listed(untold)}.`,
+      why: 'Oversized packets are fragmented or dropped, so connections succeed but replication can hang.',
+      remedy: `Run \`pgswarm install --mtu ${link.mtu}\` for the operator network, and set \`network: { mtu: ${link.mtu} }\` in each cluster file. Existing networks must be recreated; \`install\` and \`apply\` print instructions.`,
     },
   ];
 }

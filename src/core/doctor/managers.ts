@@ -25,9 +25,9 @@ export function findManagerNumber(seen: Nodes): DoctorFinding[] {
       {
         severity: 'warning',
         code: 'TwoManagers',
-        what: `The Swarm has two managers, ${listed(managers)}: it stops when either is lost.`,
-        why: 'More than half of the managers must be up, so two are worse than one. While they are not, no standby takes over.',
-        remedy: `Make a third node a manager${promotion(seen, 1)}, or one of them a worker: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
+        what: `The Swarm has two managers, ${listed(managers)}, and loses quorum if either fails.`,
+        why: 'Quorum requires more than half of the managers, so two managers are less reliable than one. Failover is not possible without quorum.',
+        remedy: `Add a third manager${promotion(seen, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
       },
     ];
   }
@@ -35,9 +35,9 @@ export function findManagerNumber(seen: Nodes): DoctorFinding[] {
     {
       severity: 'note',
       code: 'ManagersEven',
-      what: `The Swarm has ${number} managers, and survives the loss of ${number - majorityOf(number)}, as it does with ${number - 1}.`,
-      why: 'More than half of the managers must be up.',
-      remedy: 'Make one a worker: `docker node demote NODE`.',
+      what: `The Swarm has ${number} managers and tolerates the loss of ${number - majorityOf(number)}, the same as with ${number - 1} managers.`,
+      why: 'Quorum requires more than half of the managers.',
+      remedy: 'Demote one manager: `docker node demote NODE`.',
     },
   ];
 }
@@ -46,15 +46,15 @@ const single = (seen: Nodes, managers: readonly string[]): DoctorFinding => ({
   severity: 'warning',
   code: 'OneManager',
   what: `The Swarm has one manager, ${listed(managers)}.`,
-  why: 'When it is lost, nothing can be changed in the Swarm, and no standby takes over.',
-  remedy: `Three managers survive the loss of one: make two more nodes managers${promotion(seen, 2)}.`,
+  why: 'If the only manager fails, neither changes nor failovers are possible.',
+  remedy: `To tolerate a manager failure, add two more managers${promotion(seen, 2)}.`,
 });
 
 /** Suggests a command to promote workers, or to join new nodes if there are too few. */
 function promotion({ nodes }: Nodes, wanted: number): string {
   const able = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
   return able.length < wanted
-    ? ' (`docker swarm join-token manager` shows how they join)'
+    ? ' (`docker swarm join-token manager` prints the join command)'
     : `: \`docker node promote ${namesOf(able.slice(0, wanted)).join(' ')}\``;
 }
 
@@ -65,15 +65,17 @@ export function findUnreachable(seen: Nodes): DoctorFinding[] {
   const names = listed(namesOf(away));
   const spare = managers.length - away.length - majorityOf(managers.length);
   const left =
-    spare > 0 ? `it survives the loss of ${spare} more` : 'it stops when another one is lost';
+    spare > 0
+      ? `the Swarm can tolerate the loss of ${spare} more`
+      : 'the Swarm will lose quorum if another manager fails';
   const [first] = namesOf(away);
   return [
     {
       severity: 'warning',
       code: 'ManagersUnreachable',
-      what: `${forNumber(away.length, 'The manager', 'The managers')} ${names} cannot be reached by the others.`,
-      why: `Of ${managers.length} managers ${majorityOf(managers.length)} must be up for the Swarm to work: ${left}.`,
-      remedy: `Start ${forNumber(away.length, 'it', 'them')} again. One that is gone for good still counts until it is taken out: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
+      what: `${forNumber(away.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
+      why: `Quorum requires ${majorityOf(managers.length)} of ${managers.length} managers, so ${left}.`,
+      remedy: `Restart the unreachable ${forNumber(away.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
     },
   ];
 }
@@ -95,9 +97,10 @@ export function findSwarmLead({
     {
       severity: 'note',
       code: 'PrimaryBesideSwarmLead',
-      what: `${lead.hostname} leads the Swarm, and has the primary of ${listed(theirs.map(({ cluster }) => cluster))}.`,
-      why: 'If it is lost, no standby is promoted before the other managers have elected: that takes 10 to 20 s.',
-      remedy: '`pgswarm install --move-swarm-lead` keeps the lead away from primaries.',
+      what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${listed(theirs.map(({ cluster }) => cluster))}.`,
+      why: 'If this node fails, failover must wait for a Swarm leader election, which takes 10 to 20 s.',
+      remedy:
+        'Run `pgswarm install --move-swarm-lead` to keep the Swarm leader off nodes that host a primary.',
     },
   ];
 }
@@ -118,16 +121,14 @@ export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }):
   const names = listed(
     idle.map(({ hostname, availability }) => `${hostname} (${IDLE[availability] ?? availability})`),
   );
-  const activate = `Let ${forNumber(idle.length, 'it', 'them')} take tasks: ${[first, ...others]
-    .map(({ hostname }) => `\`docker node update --availability active ${hostname}\``)
-    .join(', ')}. Other services are kept off managers by the constraint node.role==worker.`;
+  const activate = `Activate the ${forNumber(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
   if (fit.length === 0) {
     return [
       {
         severity: 'error',
         code: 'NoActiveManager',
-        what: `No operator can be started: no manager is active. Idle: ${names}.`,
-        why: 'Operators run on managers, and Swarm starts nothing on one that is drained or paused.',
+        what: `No operator can start because no manager is active. Inactive managers: ${names}.`,
+        why: 'Operators run on managers, and Swarm does not schedule tasks on drained or paused nodes.',
         remedy: activate,
       },
     ];
@@ -136,8 +137,8 @@ export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }):
     {
       severity: 'warning',
       code: 'IdleManagers',
-      what: `No operator is started on ${forNumber(idle.length, 'the manager', 'the managers')} ${names}.`,
-      why: `Swarm starts nothing there, and says nothing of it. ${consequence(seen.engine, idle, fit)}`,
+      what: `No operator can start on ${forNumber(idle.length, 'manager', 'managers')} ${names}.`,
+      why: `Swarm silently skips drained and paused nodes when scheduling tasks. ${consequence(seen.engine, idle, fit)}`,
       remedy: activate,
     },
   ];
@@ -151,9 +152,9 @@ function consequence(
   const [only] = fit.length === 1 ? fit : [];
   const rest =
     only === undefined
-      ? `Operators are left on ${listed(namesOf(fit))}.`
-      : `When ${only.hostname} is lost, no operator is left, and no standby takes over.`;
+      ? `Operators can still run on ${listed(namesOf(fit))}.`
+      : `If ${only.hostname} fails, no operator will be available to perform a failover.`;
   return idle.some(({ id }) => id === nodeId)
-    ? `${rest} Commands that need an operator do not work with the Docker of ${hostname}.`
+    ? `${rest} Commands that need an operator will fail when connected to ${hostname}.`
     : rest;
 }

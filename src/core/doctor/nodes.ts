@@ -27,18 +27,18 @@ export function findNamesakes(seen: Nodes): DoctorFinding[] {
       return {
         severity: 'warning',
         code: 'HostnamesRepeat',
-        what: `${ready.length} nodes are called ${hostname}: ${listed(ready.map(({ id }) => id))}.`,
-        why: 'A server whose file names its node by this host name is not started, since nobody can tell which is meant.',
+        what: `${ready.length} nodes share the host name ${hostname}: ${listed(ready.map(({ id }) => id))}.`,
+        why: 'A server that selects its node by this host name cannot start because the name is ambiguous.',
         remedy:
-          'Give each machine a name of its own (`hostnamectl set-hostname`) and restart its Docker, or name the nodes by id: `node: { id: … }`.',
+          'Give each machine a unique host name (`hostnamectl set-hostname`) and restart Docker, or select nodes by ID: `node: { id: … }`.',
       };
     }
     return {
       severity: 'note',
       code: 'NodesLeft',
       what: `${hostname} has ${nodes.length} entries in the Swarm, of which ${ready.length === 0 ? 'none' : 'one'} is ready.`,
-      why: 'As a rule the others are left from before the machine joined again.',
-      remedy: `Remove the old: \`docker node rm ${left.join(' ')}\`.`,
+      why: 'Stale entries usually remain after a machine leaves and rejoins the Swarm.',
+      remedy: `Remove the stale entries: \`docker node rm ${left.join(' ')}\`.`,
     };
   });
 }
@@ -56,8 +56,8 @@ export function findAway(seen: Nodes): DoctorFinding[] {
       severity: 'warning',
       code: 'NodesAway',
       what: `${listed(away.map(({ hostname, state }) => `${hostname} is ${state}`))}.`,
-      why: 'Nothing runs there as far as the Swarm knows.',
-      remedy: `Start ${forNumber(away.length, 'the machine', 'the machines')} and Docker there, and see that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between the nodes.`,
+      why: 'Swarm cannot run tasks on a node that is not ready.',
+      remedy: `Check that Docker is running on the affected ${forNumber(away.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
     },
   ];
 }
@@ -76,7 +76,7 @@ export function findHomeless({
           {
             severity: 'error',
             code: 'ServerWithoutNode',
-            what: `Server ${name} of ${cluster} has no node.`,
+            what: `Could not determine the node for server ${name} of ${cluster}.`,
             why: found.problem,
             remedy: null,
           },
@@ -95,10 +95,10 @@ const idleHome = (server: string, { hostname, availability }: NodeExamined): Doc
   code: 'ServerAway',
   what:
     availability === 'pause'
-      ? `Server ${server} is not started again once it has stopped: its node ${hostname} is paused.`
-      : `Server ${server} does not run: its node ${hostname} is drained.`,
-  why: 'A server runs only on its own node, where its volumes are.',
-  remedy: `\`docker node update --availability active ${hostname}\`, when the maintenance is over.`,
+      ? `Server ${server} cannot restart if it stops, because its node ${hostname} is paused.`
+      : `Server ${server} is not running because its node ${hostname} is drained.`,
+  why: 'Each server is pinned to the node that holds its volumes.',
+  remedy: `After maintenance, run \`docker node update --availability active ${hostname}\`.`,
 });
 
 // ── version and platform differences ─────────────────────────────────────────────────────────
@@ -142,22 +142,22 @@ const outdated = (old: readonly NodeExamined[]): DoctorFinding => ({
   severity: 'warning',
   code: 'NodesTooOld',
   what: `Docker is too old on ${listed(old.map(({ hostname, engineVersion }) => `${hostname} (${engineVersion ?? ''})`))}.`,
-  why: `pgswarm needs Docker ${ENGINE_VERSION_MIN} or later: no operator works there.`,
-  remedy: 'Update Docker there.',
+  why: `The operator requires Docker ${ENGINE_VERSION_MIN} or later.`,
+  remedy: 'Upgrade Docker on the affected nodes.',
 });
 
 const mixedVersions = (versions: string): DoctorFinding => ({
   severity: 'note',
   code: 'VersionsDiffer',
-  what: `The versions of Docker differ: ${versions}.`,
-  why: 'Swarm works so during an update; it is not meant to stay so.',
-  remedy: 'Update the others, one after the other.',
+  what: `The nodes run different Docker versions: ${versions}.`,
+  why: 'Mixed Docker versions are intended only for the duration of an upgrade.',
+  remedy: 'Upgrade the older nodes one at a time.',
 });
 
 const mixedPlatforms = (platforms: string): DoctorFinding => ({
   severity: 'note',
   code: 'PlatformsDiffer',
-  what: `The kinds of machine differ: ${platforms}.`,
-  why: 'Each kind needs an image of its own, and PostgreSQL replicates only between machines of one kind.',
-  remedy: 'Tie the servers of one cluster to nodes of one kind.',
+  what: `The nodes have different platforms: ${platforms}.`,
+  why: 'Each platform needs its own image, and PostgreSQL physical replication requires the same platform on all servers.',
+  remedy: 'Place all servers of a cluster on nodes with the same platform.',
 });

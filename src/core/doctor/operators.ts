@@ -54,9 +54,9 @@ function imagesOf({ nodes, tasks }: Seen, { id }: ServiceExamined): readonly str
 const mixed = (images: readonly string[]): DoctorFinding => ({
   severity: 'warning',
   code: 'OperatorsDiffer',
-  what: `Operators run from different images: ${images.join(', ')}.`,
-  why: 'That is so during an update, and stays so when one has stopped halfway.',
-  remedy: `If it lasts: \`docker service ps ${OPERATOR_SERVICE}\` says why; then \`pgswarm upgrade\`.`,
+  what: `The operators are running different images: ${images.join(', ')}.`,
+  why: 'An operator update is either in progress or has stalled.',
+  remedy: `If this persists, check \`docker service ps ${OPERATOR_SERVICE}\` for the cause, then run \`pgswarm upgrade\`.`,
 });
 
 function notDeployed({ services, clusters }: Seen): DoctorFinding {
@@ -66,20 +66,20 @@ function notDeployed({ services, clusters }: Seen): DoctorFinding {
     return {
       severity: 'error',
       code: 'StackMisnamed',
-      what: `The operators run as the service ${misnamed.name}.`,
-      why: `Servers look for them as ${OPERATOR_SERVICE}: the name of the stack must be pgswarm.`,
-      remedy: `\`docker stack rm ${stack}\`, then \`${INSTALL}\`.`,
+      what: `The operator service has the unexpected name ${misnamed.name}.`,
+      why: `Servers connect to ${OPERATOR_SERVICE}, so the stack must be named pgswarm.`,
+      remedy: `Run \`docker stack rm ${stack}\`, then \`${INSTALL}\`.`,
     };
   }
   const names = clusters.map(({ cluster }) => cluster);
   return {
     severity: names.length === 0 ? 'note' : 'error',
     code: 'NotDeployed',
-    what: 'pgswarm is not installed in this Swarm: it has no operators.',
+    what: 'pgswarm is not installed in this Swarm.',
     why:
       names.length === 0
-        ? 'That is the next step.'
-        : `Nobody looks after ${listed(names)}: no standby takes over.`,
+        ? 'The operator must be installed before it can create clusters.'
+        : `No operator is managing ${listed(names)}, so failover is not possible.`,
     remedy: `\`${INSTALL}\``,
   };
 }
@@ -101,16 +101,16 @@ function notRunning(
   isNone: boolean,
 ): DoctorFinding {
   const reasons = missing.map(
-    ({ hostname, id }) => `${hostname}: ${troubleOf(tasks, service, id) ?? 'nothing was started'}`,
+    ({ hostname, id }) => `${hostname}: ${troubleOf(tasks, service, id) ?? 'no task was started'}`,
   );
   return {
     severity: isNone && !isStarting(service) ? 'error' : 'warning',
     code: 'OperatorsMissing',
-    what: `No operator runs on ${listed(missing.map(({ hostname }) => hostname))}.`,
-    why: `What Swarm says: ${reasons.join('; ')}.`,
+    what: `No operator is running on ${listed(missing.map(({ hostname }) => hostname))}.`,
+    why: `Swarm reports: ${reasons.join('; ')}.`,
     remedy: reasons.some(isOfImage)
       ? bringImage(service.image)
-      : `\`docker service ps --no-trunc ${OPERATOR_SERVICE}\` and \`docker service logs ${OPERATOR_SERVICE}\` say more.`,
+      : `For details, run \`docker service ps --no-trunc ${OPERATOR_SERVICE}\` and \`docker service logs ${OPERATOR_SERVICE}\`.`,
   };
 }
 
@@ -120,8 +120,8 @@ const isOfImage = (text: string): boolean =>
 function bringImage(image: string): string {
   const load = `\`pgswarm image load ${withoutDigest(image)}\``;
   return isLocal(image)
-    ? `Bring the image to each node that lacks it: ${load}, or put it into a registry that every node can reach: \`pgswarm install --image NAME\`.`
-    : `If its registry is private: \`${loginFor(image)}\`, then \`${INSTALL}\`. Without a registry: ${load}.`;
+    ? `Copy the image to the nodes with ${load}, or push it to a registry that every node can reach and run \`pgswarm install --image NAME\`.`
+    : `If the registry is private, run \`${loginFor(image)}\`, then \`${INSTALL}\`. To copy the image without a registry, run ${load}.`;
 }
 
 /**
@@ -165,11 +165,11 @@ export function findStuckServers({
           {
             severity: 'warning',
             code: 'ServerNotStarted',
-            what: `The container of ${service.name} does not run on ${hostname}: ${trouble}.`,
-            why: 'Swarm tries again and again.',
+            what: `The container of ${service.name} is not running on ${hostname}: ${trouble}.`,
+            why: 'Swarm will keep trying to start the container.',
             remedy: isOfImage(trouble)
               ? bringImage(service.image)
-              : `\`docker service ps --no-trunc ${service.name}\` says more.`,
+              : `For details, run \`docker service ps --no-trunc ${service.name}\`.`,
           },
         ];
       }),
@@ -201,9 +201,9 @@ export function findAnswer({
       {
         severity: 'error',
         code: 'OperatorSilent',
-        what: `The operator on ${engine.hostname} runs, but does not answer.`,
+        what: `The operator on ${engine.hostname} is running but not responding.`,
         why: operator.because,
-        remedy: `\`docker service logs ${OPERATOR_SERVICE}\` says what it waits for.`,
+        remedy: `Check the operator log: \`docker service logs ${OPERATOR_SERVICE}\`.`,
       },
     ];
   }
@@ -213,10 +213,10 @@ export function findAnswer({
     {
       severity: 'warning',
       code: 'OtherVersion',
-      what: `The leading operator is ${version === null ? 'of an earlier version' : `pgswarm ${version}`}, this command is pgswarm ${versionHere}.`,
-      why: 'They may understand a file differently, and what one asks the other may not know.',
+      what: `The leading operator runs ${version === null ? 'an older version' : `pgswarm ${version}`}, but this CLI is pgswarm ${versionHere}.`,
+      why: 'Different versions may interpret cluster files differently, and some commands may be unsupported.',
       remedy:
-        '`pgswarm upgrade` gives the operators the version of this command. Where theirs is the later one, install the command anew.',
+        'Run `pgswarm upgrade` to upgrade the operators to the version of this CLI. If the operators are newer, upgrade the CLI instead.',
     },
   ];
 }
@@ -224,7 +224,7 @@ export function findAnswer({
 const starting = ({ hostname }: EngineSeen): DoctorFinding => ({
   severity: 'warning',
   code: 'OperatorsStarting',
-  what: `The operators are being started: the one on ${hostname} does not answer yet.`,
-  why: 'Swarm replaces them one after the other, the first time also for the key that they share.',
-  remedy: `Ask again in a minute. If it lasts: \`docker service ps ${OPERATOR_SERVICE}\`.`,
+  what: `The operators are starting, and the operator on ${hostname} is not responding yet.`,
+  why: 'Swarm restarts operators one at a time. After the first installation, they restart once to load the root key.',
+  remedy: `Retry in a minute. If the problem persists, check \`docker service ps ${OPERATOR_SERVICE}\`.`,
 });

@@ -72,9 +72,9 @@ export function findPorts(seen: Seen): DoctorFinding[] {
         .map((holder) => ({
           severity: 'error',
           code: 'PortTaken',
-          what: `Server ${name} of ${cluster} wants port ${port} of ${node.hostname}, which ${holder.name} publishes, too.`,
-          why: 'Only one of them gets it; the other is not started.',
-          remedy: `Give server ${name} another \`port\` in the file of ${cluster}, or free this one.`,
+          what: `Server ${name} of ${cluster} needs port ${port} on ${node.hostname}, which is also published by ${holder.name}.`,
+          why: 'Only one container can bind the port, so the other cannot start.',
+          remedy: `Set a different \`port\` for server ${name} in the cluster file of ${cluster}, or free the port.`,
         }));
     }),
   );
@@ -88,6 +88,6 @@ const findDefaultPort = (holders: readonly Holder[]): DoctorFinding[] =>
       severity: 'note',
       code: 'DefaultPortTaken',
       what: `Port ${port} is published by ${name}.`,
-      why: 'A server wants it on its node, too, unless its file names another.',
-      remedy: 'Give servers on the same node another `port` in their file.',
+      why: 'Servers publish this port by default.',
+      remedy: 'Set a different `port` in the cluster file for servers on the affected nodes.',
     }));

@@ -70,12 +70,12 @@ const takenBeside = (ours: readonly Own[], around: Around): readonly Taken[] =>
 const overlap = (own: Own, rival: Taken, free: string): DoctorFinding => ({
   severity: 'error',
   code: 'SubnetsOverlap',
-  what: `The network ${own.name}: ${own.subnet} overlaps ${formatSubnet(rival.subnet)}, ${rival.what}.`,
+  what: `Network ${own.name}: ${own.subnet} overlaps ${formatSubnet(rival.subnet)}, ${rival.what}.`,
   why: own.isMade
-    ? 'Docker starts no container that is in both.'
-    : 'Swarm makes no network whose addresses are taken: the cluster does not start.',
+    ? 'Docker cannot start a container that is attached to both networks.'
+    : 'Swarm cannot create a network with an overlapping subnet, so the cluster cannot start.',
   remedy: own.isMade
-    ? `Remove the other network if nothing needs it, or move this one. ${moving(own, free)}`
+    ? `Remove the other network if it is unused, or change the subnet of ${own.name}. ${moving(own, free)}`
     : moving(own, free),
 });
 
@@ -92,8 +92,8 @@ function nodesWithin(
     {
       severity: 'error',
       code: 'NodesInSubnet',
-      what: `The network ${own.name} (${own.subnet}) has the addresses of ${listed(names)} in it.`,
-      why: 'Whoever connects to a server from there gets no answer.',
+      what: `The subnet of network ${own.name} (${own.subnet}) contains the addresses of ${listed(names)}.`,
+      why: 'Clients at these addresses cannot receive replies from the servers.',
       remedy: moving(own, free),
     },
   ];
@@ -101,9 +101,9 @@ function nodesWithin(
 
 function moving({ name, cluster, isMade }: Own, free: string): string {
   if (cluster === null) {
-    return `Make it anew: \`pgswarm delete\` for each cluster, which keeps its volumes, \`docker stack rm pgswarm\`, \`docker network create --driver overlay --attachable --subnet ${free} ${name}\`, and \`pgswarm install\`.`;
+    return `To recreate the network, run \`pgswarm delete\` for each cluster (volumes are kept), then \`docker stack rm pgswarm\`, \`docker network create --driver overlay --attachable --subnet ${free} ${name}\` and \`pgswarm install\`.`;
   }
   return isMade
-    ? `Delete ${cluster} (\`pgswarm delete ${cluster}\` keeps its volumes), and apply it with another subnet, such as ${free}.`
-    : `Give ${cluster} another subnet in its file, such as ${free}, and apply it.`;
+    ? `Delete ${cluster} (\`pgswarm delete ${cluster}\` keeps its volumes), then apply its cluster file with a different subnet, such as ${free}.`
+    : `Set a different subnet, such as ${free}, in the cluster file of ${cluster} and apply it.`;
 }

@@ -20,6 +20,6 @@ export function adoptionOf(record: SpecRecord, state: ClusterState | null): Adop
   if (!isWanted || isOver || primary == null || change !== null || paused !== null) return null;
   const { cluster } = spec;
   const { from, reason, at, to } = override;
-  const message = `${cluster}: ${primary} is the primary\n\nIt took over from ${from} at ${at}: ${reason}.\nspec.failover.failback is adopt, so the file says what is.\n`;
+  const message = `${cluster}: set primary to ${primary}\n\n${primary} replaced ${from} as primary at ${at}: ${reason}.\npgswarm updated this file because spec.failover.failback is set to adopt.\n`;
   return to === primary ? { cluster, from: spec.primary, to: primary, message } : null;
 }

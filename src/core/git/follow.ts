@@ -78,20 +78,20 @@ const isNewer = ({ commit }: Head, { head }: Followed): boolean =>
   Date.parse(commit.at) > Date.parse(head.at);
 
 function older({ branch, commit }: Head, { head }: Followed): Move {
-  const because = `${branch} is at ${describeCommit(commit)}, which is older than ${shortId(head.id)}, the one that was followed last: an old copy of the repository, or the branch was set back. To go back, commit it: git revert ${shortId(head.id)}`;
+  const because = `${branch} is at ${describeCommit(commit)}, which is older than the last applied commit ${shortId(head.id)}. The repository is a stale copy, or the branch was reset. To roll back, create a new commit: git revert ${shortId(head.id)}`;
   return { kind: 'hold', reason: 'RepositoryOlder', because };
 }
 
 function rewritten({ repository, branch, commit }: Head, { head, ...before }: Followed): string {
   if (repository !== before.repository || branch !== before.branch) {
-    return `${branch} of ${repository} is followed now, which does not descend from ${shortId(head.id)} (${before.branch} of ${before.repository})`;
+    return `now tracking ${branch} of ${repository}, which does not descend from ${shortId(head.id)} (${before.branch} of ${before.repository})`;
   }
-  return `the history of ${branch} was written anew: ${shortId(commit.id)} does not descend from ${shortId(head.id)}`;
+  return `the history of ${branch} was rewritten: ${shortId(commit.id)} does not descend from ${shortId(head.id)}`;
 }
 
 function declaredTwice(cluster: string, files: readonly GitFile[]): Move {
   const paths = files.map(({ path }) => path);
-  const because = `${cluster} is declared ${files.length} times, in ${paths.join(' and in ')}: keep one of them`;
+  const because = `${cluster} is declared ${files.length} times, in ${paths.join(' and ')}; remove the duplicates`;
   return { kind: 'refuse', path: paths[0] ?? '', because };
 }
 
@@ -104,17 +104,17 @@ function gone(head: Head, known: KnownCluster | null): Move {
   if (unreadable.some((file) => file.path === path)) return { kind: 'refuse', path, because: null };
   const where = `${head.branch} at ${shortId(head.commit.id)}`;
   if (head.files.length === 0) {
-    const because = `there is no file of a cluster in ${where} any more: is the path right?`;
+    const because = `no cluster files were found in ${where}; check the configured Git path`;
     return { kind: 'hold', reason: 'PathEmpty', because };
   }
   // Removal is uncertain if an unreadable file could be the renamed file, or if the old path was
   // not searched.
   const isKnownGone = isDescendant && unreadable.length === 0 && isLookedAt(head, followed);
   if (deletionPolicy === 'delete' && isKnownGone) {
-    const because = `${path} is gone from ${where}, and deletionPolicy is delete: the cluster is taken away, its volumes are kept`;
+    const because = `${path} was removed from ${where} and deletionPolicy is delete, so the cluster will be deleted; its volumes will be kept`;
     return { kind: 'delete', because };
   }
-  const because = `${path} is gone from ${where}: the cluster goes on as it is. Bring the file back, or run \`pgswarm delete ${cluster}\``;
+  const because = `${path} is missing from ${where}. The cluster keeps running unchanged. Restore the file, or run \`pgswarm delete ${cluster}\``;
   return { kind: 'hold', reason: 'Orphaned', because };
 }
 

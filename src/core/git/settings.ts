@@ -89,19 +89,19 @@ export const isSsh = (repository: string): boolean =>
 function repositoryProblem(repository: string): string | null {
   const url = URL_FORM.exec(repository);
   if (url?.groups?.['user']?.includes(':') === true) {
-    return 'PGSWARM_GIT_REPOSITORY has a password in it: everybody who may look at the service sees it; put it into a secret and name its file in PGSWARM_GIT_TOKEN_FILE';
+    return 'PGSWARM_GIT_REPOSITORY must not contain a password, because anyone who can inspect the service could read it; store the password in a secret and set PGSWARM_GIT_TOKEN_FILE to its path';
   }
   if (url !== null || repository.startsWith('/') || SCP_FORM.test(repository)) return null;
   // Redact everything before the @. It may be a password, and this message appears in logs and
   // conditions.
   const shown = JSON.stringify(repository.replace(/\/\/.*@/, '//…@'));
-  return `PGSWARM_GIT_REPOSITORY: ${shown} is not a repository; write https://…, ssh://…, git://…, git@host:path, or an absolute path`;
+  return `PGSWARM_GIT_REPOSITORY: ${shown} is not a valid repository address; use https://…, ssh://…, git://…, git@host:path, or an absolute path`;
 }
 
 /** An HTTP user name without a password is probably a token, as in `https://ghp_…@github.com/…`. */
 const userProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile === null && /^https?:\/\/[^/]*@/.test(repository)
-    ? 'PGSWARM_GIT_REPOSITORY has a user in it, but there is no PGSWARM_GIT_TOKEN_FILE: if it is a token, everybody who may look at the service or a cluster sees it; put it into a secret'
+    ? 'PGSWARM_GIT_REPOSITORY contains a user name, but PGSWARM_GIT_TOKEN_FILE is not set; if the user name is a token, move it to a secret, because anyone who can inspect the service or a cluster could read it'
     : null;
 
 const LOOPBACK = /^http:\/\/(?:[^/@]*@)?(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?\//;
@@ -111,29 +111,29 @@ const LOOPBACK = /^http:\/\/(?:[^/@]*@)?(?:localhost|127(?:\.\d+){3}|\[::1\])(?:
  */
 const plainProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile !== null && repository.startsWith('http:') && !LOOPBACK.test(repository)
-    ? 'PGSWARM_GIT_REPOSITORY is an http:// address: everybody on the way could read the token of PGSWARM_GIT_TOKEN_FILE; write https://, or take the token away if the repository needs none'
+    ? 'PGSWARM_GIT_REPOSITORY uses http://, which would send the token in PGSWARM_GIT_TOKEN_FILE unencrypted; use https://, or remove the token if the repository does not require it'
     : null;
 
 /** Applies enough of git-check-ref-format(1) to ensure that Git reads the value as a plain name. */
 function branchProblem(branch: string): string | null {
   const isName = /^[\w][\w./+#@-]*$/.test(branch) && !/\.\.|\/\/|@\{|\/$|\.$/.test(branch);
-  return isName ? null : `PGSWARM_GIT_BRANCH: ${JSON.stringify(branch)} is not a branch's name`;
+  return isName ? null : `PGSWARM_GIT_BRANCH: ${JSON.stringify(branch)} is not a valid branch name`;
 }
 
 const pathProblem = (path: string): string | null =>
   path.split('/').includes('..')
-    ? `PGSWARM_GIT_PATH: ${JSON.stringify(path)} leads out of the repository`
+    ? `PGSWARM_GIT_PATH: ${JSON.stringify(path)} points outside the repository`
     : null;
 
 const portProblem = (webhook: WebhookSettings | null): string | null =>
   webhook === null || (Number.isInteger(webhook.port) && webhook.port > 0 && webhook.port < 65_536)
     ? null
-    : 'PGSWARM_GIT_WEBHOOK_PORT must be a port, 1 to 65535';
+    : 'PGSWARM_GIT_WEBHOOK_PORT must be a port number between 1 and 65535';
 
 const statusProblem = (url: string | null): string | null =>
   url === null || /^https?:\/\/[^/\s]+\/?\S*$/.test(url)
     ? null
-    : 'PGSWARM_GIT_STATUS_URL must be an http:// or https:// address';
+    : 'PGSWARM_GIT_STATUS_URL must be an http:// or https:// URL';
 
 function keyProblem({
   repository,
@@ -142,13 +142,13 @@ function keyProblem({
   knownHostsFile,
 }: GitSettings): string | null {
   if (isSsh(repository) && (sshKeyFile === null || knownHostsFile === null)) {
-    return 'over SSH both PGSWARM_GIT_SSH_KEY_FILE and PGSWARM_GIT_KNOWN_HOSTS_FILE are needed: who the server is must be known, too';
+    return 'SSH requires both PGSWARM_GIT_SSH_KEY_FILE, to authenticate, and PGSWARM_GIT_KNOWN_HOSTS_FILE, to verify the host key';
   }
   if (tokenFile !== null && !/^https?:/.test(repository)) {
-    return 'PGSWARM_GIT_TOKEN_FILE is for https:// only';
+    return 'PGSWARM_GIT_TOKEN_FILE can only be used with an https:// repository';
   }
   const isPlain = [sshKeyFile, knownHostsFile].every((path) => /^[\w./-]*$/.test(path ?? ''));
   return isPlain
     ? null
-    : 'PGSWARM_GIT_SSH_KEY_FILE and PGSWARM_GIT_KNOWN_HOSTS_FILE: only letters, digits and ._/- may be in the paths';
+    : 'the paths in PGSWARM_GIT_SSH_KEY_FILE and PGSWARM_GIT_KNOWN_HOSTS_FILE may contain only letters, digits and the characters ._/-';
 }

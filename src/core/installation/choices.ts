@@ -141,7 +141,7 @@ function watch(folder: string | false | undefined): Change {
 
 function folderProblem({ watch: folder }: Choices): string | null {
   if (folder === undefined || folder === false || folder.startsWith('/')) return null;
-  return `${folder} is not an absolute path: name a folder that every manager has, like /etc/pgswarm/clusters.`;
+  return `${folder} is not an absolute path. Specify a directory that exists on every manager, such as /etc/pgswarm/clusters.`;
 }
 
 /**
@@ -150,8 +150,8 @@ function folderProblem({ watch: folder }: Choices): string | null {
 function portProblem(spec: ServiceSpec): string | null {
   const hasHook = variableIn(spec, HOOK_FILE) !== null;
   const ports = [
-    ['the operators themselves', OPERATOR_PORT],
-    ['the metrics', portIn(spec, METRICS)],
+    ['the operator API', OPERATOR_PORT],
+    ['metrics', portIn(spec, METRICS)],
     ['the web page', portIn(spec, PAGE)],
     ['the webhook', hasHook ? (portIn(spec, HOOK) ?? WEBHOOK_PORT) : null],
   ] as const;
@@ -160,7 +160,7 @@ function portProblem(spec: ServiceSpec): string | null {
     if (port === null) continue;
     const other = taken.get(port);
     if (other !== undefined) {
-      return `Port ${port} is that of ${other}, and cannot be that of ${what}, too: choose another one.`;
+      return `Port ${port} cannot be used for both ${other} and ${what}. Choose a different port.`;
     }
     taken.set(port, what);
   }
@@ -190,7 +190,7 @@ export function choicesIn(spec: ServiceSpec): readonly (readonly [string, string
     ['log level', variableIn(spec, LOG_LEVEL) ?? 'info'],
     ...(variableIn(spec, MOVE_LEAD) === null
       ? []
-      : [['lead of the Swarm', 'moved away from primaries'] as const]),
+      : [['Swarm leader', 'moved away from primaries'] as const]),
     ...[
       ['allowed images', variableIn(spec, IMAGES)] as const,
       ['allowed sources', variableIn(spec, SOURCES)] as const,

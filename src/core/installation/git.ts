@@ -136,7 +136,7 @@ export function gitProblem(spec: ServiceSpec, choices: GitChoices): string | nul
   const missing = missingSecret(spec, choices);
   if (missing !== null) return missing;
   const parsed = parseGitSettings(Object.fromEntries(environmentOf(spec)));
-  if (parsed.kind === 'none') return 'No Git repository is followed yet: name it with --git.';
+  if (parsed.kind === 'none') return 'No Git repository is configured. Specify one with --git.';
   return parsed.kind === 'problem' ? `${parsed.message}.` : null;
 }
 
@@ -162,5 +162,5 @@ function missingSecret(spec: ServiceSpec, { git, gitWebhook }: GitChoices): stri
   ];
   const missing = needed.find((file) => variableIn(spec, file) === null);
   if (missing === undefined) return null;
-  return `There is no secret ${GIT_SECRETS[missing]}. Make it first: ${HOW_TO_MAKE[missing] ?? ''}`;
+  return `Docker secret ${GIT_SECRETS[missing]} does not exist. Create it first: ${HOW_TO_MAKE[missing] ?? ''}`;
 }

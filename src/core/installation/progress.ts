@@ -44,9 +44,9 @@ export function progressOf(
   const wanted = tasks.filter(({ isWanted }) => isWanted);
   const late = wanted.filter(({ state }) => state !== 'running');
   const nodes = new Set(wanted.map(({ node }) => node)).size;
-  const count = `${nodes - new Set(late.map(({ node }) => node)).size} of ${nodes} operators run`;
+  const count = `${nodes - new Set(late.map(({ node }) => node)).size} of ${nodes} operators running`;
   if (update?.state === 'rollback_started') {
-    return { kind: 'waiting', sentence: `Swarm goes back to the operators from before; ${count}` };
+    return { kind: 'waiting', sentence: `Swarm is rolling back the operator service; ${count}` };
   }
   const [next] = late;
   if (next !== undefined) {
@@ -54,21 +54,25 @@ export function progressOf(
   }
   if (nodes === 0) return { kind: 'waiting', sentence: 'no operator has been started yet' };
   if (!hasRootKey(spec)) {
-    const sentence = `${count}; the leading one makes the root key, and all restart once`;
+    const sentence = `${count}; waiting for the operators to create the root key and restart`;
     return { kind: 'waiting', sentence };
   }
-  if (update?.state === 'updating') return { kind: 'waiting', sentence: `${count}; Swarm watches` };
+  if (update?.state === 'updating')
+    return { kind: 'waiting', sentence: `${count}; waiting for Swarm to complete the update` };
   return { kind: 'running', sentence: count };
 }
 
-const doing = ({ state, error }: OperatorTask): string =>
-  error === '' ? (STATES[state] ?? state) : error;
+function doing({ state, error }: OperatorTask): string {
+  // This error is normal while the previous operator stops. `presentTroubleIn` still reports it, so
+  // the command fails if the port is never released.
+  if (error.includes('host-mode port already in use')) return 'waiting for a port to be released';
+  return error === '' ? (STATES[state] ?? state) : error;
+}
 
 const STATES: Readonly<Record<string, string>> = {
-  preparing: 'fetches the image',
-  pending: 'waits for a place',
-  ready: 'waits for the old one to stop',
-  starting: 'starts',
+  preparing: 'pulling the image',
+  pending: 'waiting to be scheduled',
+  ready: 'waiting for the previous operator to stop',
 };
 
 /** The first error among the new tasks. `before` holds the IDs of tasks that predate the change. */

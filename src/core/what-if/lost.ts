@@ -27,7 +27,7 @@ export function findLost(view: View, names: readonly string[]): LostNamed {
     const server = kind === 'node' ? undefined : view.servers.find((each) => each.name === name);
     const node = kind === 'server' ? undefined : nodeOf(view, name);
     if (server !== undefined && node !== undefined) {
-      return problem(`${name} is a server and a node: write server:${name} or node:${name}`);
+      return problem(`${name} is both a server and a node. Use server:${name} or node:${name}.`);
     }
     if (server !== undefined) servers.add(server.name);
     else if (node !== undefined) nodes.add(node.id);
@@ -49,5 +49,5 @@ function unknown({ servers, swarm }: View, name: string): string {
   ];
   const meant = nearest(name, known);
   const question = meant === null ? '' : ` Did you mean ${meant}?`;
-  return `There is no server and no node ${name}.${question} There are: ${known.join(', ')}.`;
+  return `No server or node is named ${name}.${question} Valid names: ${known.join(', ')}.`;
 }

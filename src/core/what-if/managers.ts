@@ -19,6 +19,6 @@ export function managersWithout(nodes: readonly NodeSeen[], lost: readonly strin
   return { all: managers.length, left, needed, haveQuorum: left >= needed };
 }
 
-/** Returns a clause such as `1 of 3 managers is left, and Swarm needs 2`. */
+/** Returns a clause such as `1 of 3 managers available (quorum is 2)`. */
 export const describeManagers = ({ all, left, needed }: Managers): string =>
-  `${left} of ${all} manager${all === 1 ? '' : 's'} ${left === 1 ? 'is' : 'are'} left, and Swarm needs ${needed}`;
+  `${left} of ${all} manager${all === 1 ? '' : 's'} available (quorum is ${needed})`;

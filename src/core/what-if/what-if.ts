@@ -116,7 +116,7 @@ function succession(
   { state, managers, fault }: { state: ClusterState; managers: Managers; fault: Fault },
 ): Verdict {
   if (course === null || end === null) {
-    const because = `${describeManagers(managers)}: nobody can be named before one is back`;
+    const because = `${describeManagers(managers)}; failover is not possible until quorum is restored`;
     return { outcome: 'waits', because, ...NO_CHANGE };
   }
   const { primary, spec } = end;
@@ -126,7 +126,9 @@ function succession(
   const chosen = course.story.find(({ rule }) => rule === 'failover-promote');
   const awaited = awaitedByCommits(end);
   const waiting =
-    awaited === null ? '' : `; then every commit waits for ${awaited} until one is back`;
+    awaited === null
+      ? ''
+      : `; commits then block until enough synchronous standbys are available (${awaited})`;
   return {
     outcome: 'promoted',
     successor: primary.name,
@@ -143,15 +145,16 @@ function lossOf({ sync }: ClusterState, { state, spec }: View): LossForetold {
     const uncovered = uncoveredText(spec);
     const because =
       uncovered === null
-        ? `nothing: every acknowledged commit is on ${place}`
-        : `perhaps ${uncovered}; any other acknowledged commit is on ${place}`;
+        ? `none (every acknowledged commit is on ${place})`
+        : `possibly ${uncovered}; all other acknowledged commits are on ${place}`;
     return { knownBytes, because };
   }
   const unheard = formatDuration(leaseTimes(spec.failover.ttlMs).goneAtMs);
-  const known = knownBytes === 0 ? 'nothing that is known of' : `${formatSize(knownBytes)} of WAL`;
+  const known =
+    knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {
     knownBytes,
-    because: `${known}, and what is acknowledged by a primary that nobody hears, for ${unheard} at most`,
+    because: `${known}; an isolated primary can also acknowledge up to ${unheard} of commits that would be lost`,
   };
 }
 
@@ -166,12 +169,14 @@ function judgedIn(
     ...fit.map(({ server, receivedLsn, priority }) => ({
       server: server.name,
       isFit: true,
-      because: `received up to ${receivedLsn}, priority ${priority}`,
+      because: `received WAL up to ${receivedLsn}, priority ${priority}`,
     })),
     ...rejected.map(({ server, because }) => ({ server, isFit: false, because })),
   ]
     .map((each) =>
-      lost.servers.includes(each.server) ? { ...each, isFit: false, because: 'it is lost' } : each,
+      lost.servers.includes(each.server)
+        ? { ...each, isFit: false, because: 'the server is lost in this simulation' }
+        : each,
     )
     .toSorted((a, b) => Number(b.isFit) - Number(a.isFit));
 }
@@ -203,16 +208,16 @@ function survival(end: View | null, { state, managers, lost, fault }: Survivor):
   if (end === null) return withoutOperator(state, managers, lost);
   const awaited = awaitedByCommits(end);
   if (awaited !== null) {
-    const because = `every commit waits for ${awaited} until one is back`;
+    const because = `commits block until enough synchronous standbys are available (${awaited})`;
     return { outcome: 'commits-wait', because, ...NO_CHANGE };
   }
   const missing = missingPeers(state, lost);
   if (missing !== null && (fault === 'swarmLeader' || fault === 'operatorLeader')) {
-    const because = `no operator renews the lease of ${primary} before another one leads, and ${missing} cannot promise to wait: it stops, and goes on then`;
+    const because = `${primary} can neither renew its lease nor reach ${missing}, so it fences itself until a new leading operator is elected`;
     const outage = pauseWithout(fault, end.spec);
     return { ...NO_CHANGE, outcome: 'pauses', because, outage };
   }
-  return { outcome: 'goes-on', because: `${primary} stays the primary`, ...NO_CHANGE };
+  return { outcome: 'goes-on', because: `${primary} remains the primary`, ...NO_CHANGE };
 }
 
 /**
@@ -234,17 +239,25 @@ function withoutOperator(
   const few = describeManagers(managers);
   const name = primary ?? '';
   if (contract === null) {
-    return { outcome: 'goes-on', because: `${few}; ${name} works without a lease`, ...NO_CHANGE };
+    return {
+      outcome: 'goes-on',
+      because: `${few}; ${name} does not require a lease`,
+      ...NO_CHANGE,
+    };
   }
   const missing = missingPeers({ contract }, lost);
   if (missing === null) {
     const left = contract.peers.filter((peer) => !lost.servers.includes(peer));
     const who =
       contract.peers.length === 0
-        ? 'nobody could replace it'
-        : `${left.join(' and ')} can promise to wait`;
-    return { outcome: 'goes-on', because: `${few}; ${name} goes on, since ${who}`, ...NO_CHANGE };
+        ? 'no standby could replace it'
+        : `it can still reach ${left.join(' and ')}`;
+    return {
+      outcome: 'goes-on',
+      because: `${few}; ${name} keeps accepting writes because ${who}`,
+      ...NO_CHANGE,
+    };
   }
-  const because = `${few}, so that no operator renews the lease of ${name}, and ${missing} cannot promise to wait: it stops before the lease is over`;
+  const because = `${few}; ${name} can neither renew its lease nor reach ${missing}, so it fences itself before the lease expires`;
   return { outcome: 'stops', because, ...NO_CHANGE };
 }
