@@ -85,10 +85,9 @@ function renderReference(schema: Schema): string {
     '# PostgresCluster',
     `<!-- Generated from ${SCHEMA} by \`npm run generate\`; do not edit. -->`,
     schema.description ?? '',
-    'Durations are a number and one of `ms`, `s`, `m`, `h`, `d`: `500ms`, `5s`, `2m`. Sizes are a ' +
-      'number and one of `B`, `kB`, `MB`, `GB`, `TB`, in units of 1024 as in PostgreSQL: `16MB`. ' +
-      'A field that is not listed here is refused. `pgswarm validate -f FILE` names everything ' +
-      'that is wrong with a file at once.',
+    'A duration is a number followed by `ms`, `s`, `m`, `h` or `d`, such as `500ms` or `2m`. A size is a ' +
+      'number followed by `B`, `kB`, `MB`, `GB` or `TB`, such as `16MB`. As in PostgreSQL, the multiplier is 1024. ' +
+      'Fields that are not listed here are rejected. `pgswarm validate -f FILE` reports all errors in a file at once.',
     ...renderObject('', schema),
     '',
   ].join('\n\n');

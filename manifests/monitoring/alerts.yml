@@ -1,8 +1,8 @@
-# One alert for each thing that a person must do something about. What pgswarm mends by itself has
-# the time to be mended first (`for`). The runbook is a page below docs/.
+# Each alert indicates a problem that requires human action.
+# The `for` period allows time for automatic recovery. Runbook paths are relative to docs/.
 #
-# Only the leading operator tells of clusters; after a change of leader another one does. So each
-# expression first takes the figure of whoever tells it: `max by (cluster) (…)`.
+# Only the leading operator exports cluster metrics, and leadership can move. Expressions therefore
+# aggregate across operators first, as in `max by (cluster) (…)`.
 #
 # An unavailable server makes every per-server condition false. Those alerts ignore the reason
 # ServerUnavailable, because PgswarmNotRedundant or PgswarmNoPrimary reports the cause.
@@ -14,7 +14,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'pgswarm: no operator leads, nothing is decided and nobody would take over'
+          summary: 'pgswarm: there is no leading operator, so reconciliation and failover are unavailable'
           runbook_url: docs/runbooks/OperatorLeader.md
 
       - alert: PgswarmNotMeasured
@@ -22,7 +22,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }}: Prometheus cannot ask it'
+          summary: '{{ $labels.instance }}: Prometheus could not scrape this target'
           runbook_url: docs/runbooks/NotMeasured.md
 
       - alert: PgswarmNoPrimary
@@ -40,7 +40,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: a standby is missing, or does not follow'
+          summary: '{{ $labels.cluster }}: a standby is unavailable or is not replicating'
           runbook_url: docs/runbooks/ServersReady.md
 
       - alert: PgswarmNotSynchronous
@@ -48,7 +48,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: commits are not on as many standbys as declared'
+          summary: '{{ $labels.cluster }}: there are fewer synchronous standbys than configured'
           runbook_url: docs/runbooks/Synchronous.md
 
       - alert: PgswarmEndpointDown
@@ -56,7 +56,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: an endpoint takes no clients'
+          summary: '{{ $labels.cluster }}: an endpoint is not accepting connections'
           runbook_url: docs/runbooks/EndpointReady.md
 
       - alert: PgswarmDatabasesDiffer
@@ -64,7 +64,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: a role, database or extension is not as declared, or a subscription stands still'
+          summary: '{{ $labels.cluster }}: a role, database or extension differs from the spec, or a subscription is stalled'
           runbook_url: docs/runbooks/DatabasesReady.md
 
       - alert: PgswarmOffSiteCopyBehind
@@ -72,10 +72,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: the copy off site does not go on'
+          summary: '{{ $labels.cluster }}: off-site uploads are failing or lagging, or the off-site copy cannot be restored'
           runbook_url: docs/runbooks/OffSiteCopy.md
 
-      # One that is delayed on purpose is behind on purpose.
+      # Delayed standbys are excluded because their lag is intentional.
       - alert: PgswarmReplicationLag
         expr: |
           max by (cluster, server) (pgswarm_server_lag_bytes) > 64 * 1024 * 1024
@@ -86,7 +86,7 @@ groups:
           summary: '{{ $labels.cluster }}: {{ $labels.server }} is {{ $value | humanize1024 }}B behind'
           runbook_url: docs/runbooks/ReplicationLag.md
 
-      # For a day: longer than anybody sleeps.
+      # The alert stays active for 24 hours so that it is not missed overnight.
       - alert: PgswarmDataLost
         expr: |
           time() - max by (cluster, loss) (pgswarm_cluster_last_loss_timestamp_seconds{loss="unknown"}) < 86400
@@ -100,7 +100,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.cluster }}: {{ if eq $labels.loss "unknown" }}loss unknown after a failover{{ else if $labels.loss }}a recent failover lost data{{ else }}the last change of primary has lost {{ $value | humanize1024 }}B of WAL{{ end }}'
+          summary: '{{ $labels.cluster }}: {{ if eq $labels.loss "unknown" }}a recent failover may have lost data{{ else if $labels.loss }}a recent failover lost data{{ else }}the last change of primary lost {{ $value | humanize1024 }}B of WAL{{ end }}'
           runbook_url: docs/runbooks/DataLost.md
 
       - alert: PgswarmLeaseLost
@@ -108,7 +108,7 @@ groups:
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: {{ $labels.server }} has stopped itself, since nobody confirmed its lease'
+          summary: '{{ $labels.cluster }}: {{ $labels.server }} fenced itself because its lease expired'
           runbook_url: docs/runbooks/LeaseLost.md
 
       - alert: PgswarmPostgresCrashes
@@ -126,7 +126,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.cluster }}: WAL is not archived'
+          summary: '{{ $labels.cluster }}: WAL is not being archived'
           runbook_url: docs/runbooks/WalArchived.md
 
       - alert: PgswarmRecoveryWindowGap
@@ -136,7 +136,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: not every point since the oldest backup can be restored'
+          summary: '{{ $labels.cluster }}: the recovery window has a gap, so some points in time cannot be restored'
           runbook_url: docs/runbooks/RecoveryWindow.md
 
       - alert: PgswarmBackupNotRecent
@@ -144,10 +144,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: the last backup has failed, or one is overdue'
+          summary: '{{ $labels.cluster }}: the last backup failed, or a scheduled backup is overdue'
           runbook_url: docs/runbooks/BackupRecent.md
 
-      # Whatever the schedules say, and also when there is none. Set it to what you need.
+      # This alert applies even if no backups are scheduled. Adjust the threshold to your needs.
       - alert: PgswarmBackupTooOld
         expr: |
           time() - max by (cluster) (pgswarm_cluster_backup_last_success_timestamp_seconds{method="base"}) > 8 * 86400
@@ -155,7 +155,7 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: no base backup within 8 days'
+          summary: '{{ $labels.cluster }}: no base backup has completed in the last 8 days'
           runbook_url: docs/runbooks/BackupRecent.md
 
       - alert: PgswarmDrillFailed
@@ -163,16 +163,16 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: the last restore test has not brought the data back'
+          summary: '{{ $labels.cluster }}: the last restore drill failed'
           runbook_url: docs/runbooks/RestoreDrill.md
 
-      # Only where there was a drill once.
+      # This alert applies only to clusters that have run at least one restore drill.
       - alert: PgswarmDrillTooOld
         expr: time() - max by (cluster) (pgswarm_cluster_drill_last_timestamp_seconds) > 35 * 86400
         for: 1h
         labels: { severity: info }
         annotations:
-          summary: '{{ $labels.cluster }}: no restore test within 35 days'
+          summary: '{{ $labels.cluster }}: no restore drill has run in the last 35 days'
           runbook_url: docs/runbooks/RestoreDrill.md
 
       - alert: PgswarmDataVolumeFilling
@@ -183,7 +183,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.cluster }}: a data volume is getting full'
+          summary: '{{ $labels.cluster }}: a data volume is running out of disk space'
           runbook_url: docs/runbooks/DataVolume.md
 
       - alert: PgswarmArchiveVolumeFilling
@@ -194,7 +194,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: an archive volume is getting full'
+          summary: '{{ $labels.cluster }}: an archive volume is running out of disk space'
           runbook_url: docs/runbooks/ArchiveVolume.md
 
       - alert: PgswarmPrimaryNotAsDeclared
@@ -202,7 +202,7 @@ groups:
         for: 1h
         labels: { severity: info }
         annotations:
-          summary: '{{ $labels.cluster }}: the primary is not the one that the file declares'
+          summary: '{{ $labels.cluster }}: the current primary differs from the declared primary'
           runbook_url: docs/runbooks/PrimaryAsDeclared.md
 
       - alert: PgswarmSpecRefused
@@ -210,7 +210,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: its file was refused, the last good one stays in force'
+          summary: '{{ $labels.cluster }}: the cluster file was rejected; the last valid spec remains in effect'
           runbook_url: docs/runbooks/SpecValid.md
 
       - alert: PgswarmCollationsDiffer
@@ -220,7 +220,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: indexes were sorted by another version of the collation library'
+          summary: '{{ $labels.cluster }}: indexes were built with a different collation library version'
           runbook_url: docs/runbooks/Collations.md
 
       - alert: PgswarmNotUpToDate
@@ -230,7 +230,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: servers run with other settings, or another image, than declared'
+          summary: '{{ $labels.cluster }}: some servers are not running the declared settings or image'
           runbook_url: docs/runbooks/UpToDate.md
 
       - alert: PgswarmCertificateExpiring
@@ -258,7 +258,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: what is pushed to its Git repository does not reach it'
+          summary: '{{ $labels.cluster }}: changes in the Git repository are not being applied'
           runbook_url: docs/runbooks/SourceFollowed.md
 
       - alert: PgswarmObjectsNotReady
@@ -266,7 +266,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: its network, secrets or services are not as declared'
+          summary: '{{ $labels.cluster }}: the Docker network, secrets or services differ from the spec'
           runbook_url: docs/runbooks/ObjectsReady.md
 
       - alert: PgswarmPaused
@@ -274,5 +274,5 @@ groups:
         for: 4h
         labels: { severity: info }
         annotations:
-          summary: '{{ $labels.cluster }}: paused for hours, nobody would take over'
+          summary: '{{ $labels.cluster }}: the cluster has been paused for over 4 hours, so automatic failover is disabled'
           runbook_url: docs/runbooks/Paused.md

@@ -1,6 +1,6 @@
-# Prometheus finds the operators and all instances by itself, whatever clusters there are. It must
-# run on a manager with Docker's socket, and be attached to the network `pgswarm_control`: the
-# metrics are published nowhere else. How to: docs/manual/monitoring.md
+# Prometheus discovers the operators and the servers of all clusters automatically. It must run on
+# a manager with access to the Docker socket, and be attached to `pgswarm_control`, the only
+# network on which metrics are exposed. See docs/manual/monitoring.md for setup instructions.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -18,14 +18,14 @@ scrape_configs:
           - name: desired-state
             values: [running]
     relabel_configs:
-      # The operators' service by its name, the instances' by their label.
+      # Select operators by service name and servers by container label.
       - source_labels:
           - __meta_dockerswarm_service_name
           - __meta_dockerswarm_container_label_dev_pgswarm_server
         separator: /
         regex: (pgswarm_operator/|.*/.+)
         action: keep
-      # Of a task's addresses the one on the control network; then its port is that of the metrics.
+      # Use each task's address on the control network, with the metrics port.
       - source_labels: [__meta_dockerswarm_network_name]
         regex: pgswarm_control
         action: keep
@@ -35,7 +35,7 @@ scrape_configs:
         target_label: __address__
       - source_labels: [__meta_dockerswarm_node_hostname]
         target_label: node
-      # After a restart it is the same instance, with another address.
+      # Keep the instance label stable when a restarted task gets a new address.
       - source_labels: [__meta_dockerswarm_service_name, node]
         separator: '@'
         target_label: instance

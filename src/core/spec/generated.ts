@@ -1,44 +1,44 @@
 /** Generated from crds/postgrescluster.schema.json by `npm run generate`; do not edit. */
 
 /**
- * One highly available PostgreSQL: the servers it runs on, and which of them is the primary.
+ * A highly available PostgreSQL cluster, including its servers and its declared primary.
  */
 export interface PostgresCluster {
   /**
-   * Version of this format. Always `pgswarm.dev/v1`.
+   * Version of the file format. Must be `pgswarm.dev/v1`.
    */
   apiVersion: 'pgswarm.dev/v1';
   /**
-   * What the document describes. Always `PostgresCluster`.
+   * Type of the document. Must be `PostgresCluster`.
    */
   kind: 'PostgresCluster';
   /**
-   * The cluster's identity.
+   * Metadata that identifies the cluster.
    */
   metadata: {
     /**
-     * Name of the cluster: every Docker object of the cluster carries it, so it cannot be changed later. Small letters, digits and `-`, at most 30 characters.
+     * Name of the cluster. It is part of the names of the cluster's Docker objects and cannot be changed later. Use at most 30 lowercase letters, digits and hyphens.
      */
     name: string;
   };
   /**
-   * What the cluster shall be.
+   * Desired configuration of the cluster.
    */
   spec: {
     /**
-     * Image that the servers run. Without it they run the operator's own image, which is right unless you need extensions that it does not have. It must contain pgswarm.
+     * Container image for the servers, which must include pgswarm. Defaults to the operator's image. Set this field if you need extensions that the operator's image lacks.
      */
     image?: string;
     /**
-     * PostgreSQL itself.
+     * PostgreSQL version and configuration.
      */
     postgres: {
       /**
-       * Major version of PostgreSQL. The image must have it: that of `pgswarm image build` has 17 unless another one is asked for, and then belongs into `image`. Later it cannot be changed: a new cluster and a dump lead to another version.
+       * Major version of PostgreSQL. The image must contain this version. `pgswarm image build` uses 17 by default; for any other version, build a matching image and set `image`. The version cannot be changed later. To upgrade, load a dump into a new cluster.
        */
       version: 15 | 16 | 17 | 18;
       /**
-       * PostgreSQL parameters, as in `postgresql.conf`. A few belong to pgswarm, such as `port`, `wal_log_hints` and `primary_conninfo`; they are refused with the reason.
+       * PostgreSQL parameters, as in `postgresql.conf`. Parameters that pgswarm manages, such as `port`, `wal_log_hints` and `primary_conninfo`, are rejected with an explanation.
        */
       parameters?: {
         /**
@@ -47,7 +47,7 @@ export interface PostgresCluster {
         [k: string]: string | number | boolean;
       };
       /**
-       * Who may connect from where: lines of `pg_hba.conf`, tried in this order after pgswarm's own. Passwords are always scram-sha-256.
+       * Client authentication rules in `pg_hba.conf` format. They replace the default rule and are evaluated in order, after pgswarm's own rules. Passwords always use scram-sha-256.
        *
        * @maxItems 100
        *
@@ -55,20 +55,20 @@ export interface PostgresCluster {
        */
       hba?: string[];
       /**
-       * Database that is created with the cluster. Small letters, digits and `_`.
+       * Name of the initial database, which is created with the cluster. Use lowercase letters, digits and underscores.
        */
       database?: string;
       /**
-       * Role that is created with the cluster and owns the database; pgswarm makes its password. Small letters, digits and `_`.
+       * Role that owns the initial database. pgswarm creates the role with the cluster and generates its password. Use lowercase letters, digits and underscores.
        */
       owner?: string;
     };
     /**
-     * Roles that can log in, beside the owner of the first database. One that is taken out of the file stays in PostgreSQL; drop it there.
+     * Login roles in addition to `postgres.owner`. Removing a role from the file does not drop it; use `DROP ROLE` to do so.
      *
      * @maxItems 200
      *
-     * Items: A role.
+     * Items: A database role that can log in.
      */
     roles?: {
       /**
@@ -76,19 +76,19 @@ export interface PostgresCluster {
        */
       name: string;
       /**
-       * `generated`: pgswarm makes one, and `pgswarm connect --as` prints it. One that you set with `ALTER ROLE` stays. `none`: you set it yourself.
+       * How the password is set. With `generated`, pgswarm generates a password, which `pgswarm connect --as` prints; a password that you set with `ALTER ROLE` is preserved. With `none`, you set the password yourself.
        */
       password?: 'generated' | 'none';
       /**
-       * Docker secret with its password, in place of one that pgswarm makes. Another secret restarts the servers, one after the other.
+       * Docker secret that contains the role's password, used instead of a generated password. Changing the secret causes a rolling restart.
        */
       passwordSecret?: string;
       /**
-       * `reader` reads all data, for reports. `dump` can make dumps. `monitor` sees statistics and settings. `replication` is for subscriptions of others: it can copy all data of the cluster.
+       * Predefined set of privileges. `reader` can read all data, for example for reporting. `dump` can take dumps. `monitor` can view statistics and settings. `replication` is for external subscribers and can copy all data in the cluster.
        */
       access?: 'reader' | 'dump' | 'monitor' | 'replication';
       /**
-       * Roles whose rights it has.
+       * Roles in which this role is granted membership.
        *
        * @maxItems 50
        *
@@ -96,11 +96,11 @@ export interface PostgresCluster {
        */
       memberOf?: string[];
       /**
-       * Most connections at a time of this role; -1 is no limit.
+       * Maximum number of concurrent connections for this role, or -1 for no limit.
        */
       connectionLimit?: number;
       /**
-       * Defaults of its sessions, as by `ALTER ROLE … SET`.
+       * Session defaults for this role, as set by `ALTER ROLE … SET`.
        */
       settings?: {
         /**
@@ -110,11 +110,11 @@ export interface PostgresCluster {
       };
     }[];
     /**
-     * Databases beside the first one (`postgres.database`), which may be listed here, too, for its extensions and settings. One that is taken out of the file stays in PostgreSQL; drop it there.
+     * Databases in addition to `postgres.database`. You can also list the initial database to declare its extensions and settings. Removing a database from the file does not drop it; use `DROP DATABASE` to do so.
      *
      * @maxItems 200
      *
-     * Items: A database.
+     * Items: A database that pgswarm creates and configures.
      */
     databases?: {
       /**
@@ -122,11 +122,11 @@ export interface PostgresCluster {
        */
       name: string;
       /**
-       * Role that owns it. Without it the owner of the first database.
+       * Role that owns the database. Defaults to `postgres.owner`.
        */
       owner?: string;
       /**
-       * Extensions that are created in it, `NAME` or `NAME=VERSION`. The image must have them. With a version they are updated to it.
+       * Extensions to create in the database, as `NAME` or `NAME=VERSION`. They must be available in the image. If a version is given, the extension is updated to that version.
        *
        * @maxItems 100
        *
@@ -134,15 +134,15 @@ export interface PostgresCluster {
        */
       extensions?: string[];
       /**
-       * How text in it is sorted: a locale of ICU, which every image has, or `C.UTF-8`. PostgreSQL cannot change it later. Without it the database is like `template1`.
+       * Locale that determines the sort order of text. Use `C.UTF-8` or an ICU locale; every image includes ICU. The locale cannot be changed later. Defaults to the locale of `template1`.
        */
       locale?: string;
       /**
-       * Most connections at a time to it; -1 is no limit.
+       * Maximum number of concurrent connections to this database, or -1 for no limit.
        */
       connectionLimit?: number;
       /**
-       * Defaults of the sessions in it, as by `ALTER DATABASE … SET`. Those of a role take precedence.
+       * Session defaults for this database, as set by `ALTER DATABASE … SET`. Role settings take precedence.
        */
       settings?: {
         /**
@@ -152,11 +152,11 @@ export interface PostgresCluster {
       };
     }[];
     /**
-     * Tables whose changes others may subscribe to: publications, as by `CREATE PUBLICATION`. They need `wal_level: logical` under `postgres.parameters`. One that is taken out of the file is dropped.
+     * Logical replication publications, as created by `CREATE PUBLICATION`. They require `wal_level: logical` under `postgres.parameters`. Removing a publication from the file drops it if pgswarm created it.
      *
      * @maxItems 200
      *
-     * Items: A publication. Without `tables` and `schemas` it has every table of the database.
+     * Items: A publication. If both `tables` and `schemas` are omitted, it includes all tables in the database.
      */
     publications?: {
       /**
@@ -164,20 +164,20 @@ export interface PostgresCluster {
        */
       name: string;
       /**
-       * Database that it is in. Without it the first one (`postgres.database`).
+       * Database that contains the publication. Defaults to `postgres.database`.
        */
       database?: string;
       /**
-       * Tables, `SCHEMA.TABLE` with capitals and spaces as PostgreSQL shows them. A name with a dot in it is written in quotation marks, as in SQL.
+       * Tables to publish, as `SCHEMA.TABLE`. Names are case-sensitive and can contain spaces. Enclose a name that contains a dot in double quotes, as in SQL.
        *
        * @minItems 1
        * @maxItems 1000
        *
-       * Items: A table.
+       * Items: Schema-qualified name of a table.
        */
       tables?: string[];
       /**
-       * Schemas of which every table is in it, also those that are made later.
+       * Schemas whose tables are all published, including tables created later.
        *
        * @minItems 1
        * @maxItems 100
@@ -186,21 +186,21 @@ export interface PostgresCluster {
        */
       schemas?: string[];
       /**
-       * Which changes are sent. Without it all of them.
+       * Operations to publish. Defaults to all operations.
        *
        * @minItems 1
        * @maxItems 4
        *
-       * Items: A kind of change.
+       * Items: An operation to publish.
        */
       publish?: ('insert' | 'update' | 'delete' | 'truncate')[];
     }[];
     /**
-     * Tables that are copied from another PostgreSQL and follow it: subscriptions, as by `CREATE SUBSCRIPTION`. The tables must exist. One that is taken out of the file is dropped together with its slot on the publisher; the rows stay.
+     * Logical replication subscriptions, as created by `CREATE SUBSCRIPTION`. The subscribed tables must already exist. Removing a subscription from the file drops the subscription and its slot on the publisher, but keeps the replicated rows.
      *
      * @maxItems 100
      *
-     * Items: A subscription.
+     * Items: A subscription to publications in another PostgreSQL cluster.
      */
     subscriptions?: {
       /**
@@ -208,11 +208,11 @@ export interface PostgresCluster {
        */
       name: string;
       /**
-       * Database that gets the rows. Without it the first one (`postgres.database`).
+       * Database that receives the replicated rows. Defaults to `postgres.database`.
        */
       database?: string;
       /**
-       * Publications of the other PostgreSQL.
+       * Publications to subscribe to.
        *
        * @minItems 1
        * @maxItems 100
@@ -221,32 +221,32 @@ export interface PostgresCluster {
        */
       publications: string[];
       /**
-       * The PostgreSQL that publishes.
+       * Connection settings for the publisher.
        */
       from: {
         /**
-         * Where it is: `HOST` or `HOST:PORT`. Name every server of a cluster; the one that is primary is found.
+         * Addresses of the publisher, as `HOST` or `HOST:PORT`. If the publisher is a cluster, list all of its servers; the subscription connects to the current primary.
          *
          * @minItems 1
          * @maxItems 10
          *
-         * Items: Name or address, and the port, without which it is 5432.
+         * Items: Host name or IP address, with an optional port (default 5432).
          */
         hosts: string[];
         /**
-         * Database there. Without it the one with the same name as here.
+         * Database on the publisher. Defaults to the name of the subscribing database.
          */
         database?: string;
         /**
-         * Role there that may replicate and read the tables (`access: replication`).
+         * Role on the publisher. It must be allowed to replicate and to read the tables (`access: replication`).
          */
         user: string;
         /**
-         * Docker secret with its password. Another secret restarts the servers, one after the other.
+         * Docker secret that contains the password of `user`. Changing the secret causes a rolling restart.
          */
         passwordSecret: string;
         /**
-         * `offered`: the connection is encrypted if the other side can. `required`: without that there is none.
+         * TLS mode for the connection. With `offered`, TLS is used if the publisher supports it. With `required`, the connection fails without TLS.
          */
         tls?: 'offered' | 'required';
       };
@@ -256,267 +256,267 @@ export interface PostgresCluster {
      */
     network?: {
       /**
-       * IPv4 subnet that nothing else uses, neither another cluster nor your own networks. Replication is allowed from here only. Without it a new cluster gets a free one, from 10.0.200.0/24 on, and keeps it.
+       * IPv4 subnet of the cluster's network. It must not overlap other clusters or your own networks. Physical replication is allowed only from this subnet. By default, a new cluster is permanently assigned the first free subnet, starting at 10.0.200.0/24.
        */
       subnet?: string;
       /**
-       * Largest packet that the network between the machines carries, where that is less than the usual 1500: VPNs and several clouds. Without it connections work there, and clones hang. Docker takes off what it needs for itself. It counts when the network is made.
+       * MTU of the network between the nodes. Set this field if the MTU is below 1500, as on VPNs and in some clouds; otherwise, connections succeed but cloning hangs. Docker subtracts its own overhead. Applies only when the network is created.
        */
       mtu?: number;
       /**
-       * What the servers send each other is encrypted between the machines (IPsec), which costs processor time; their firewalls must let IP protocol 50 pass. It counts when the network is made.
+       * Whether to encrypt traffic between servers on different nodes with IPsec. Encryption uses additional CPU, and firewalls must allow IP protocol 50. Applies only when the network is created.
        */
       encrypted?: boolean;
     };
     /**
-     * Name of the server that shall accept writes. Change it and apply the file again: that is a switchover.
+     * Name of the server that should be the primary. To perform a switchover, change this field and apply the file.
      */
     primary: string;
     /**
-     * The servers: one PostgreSQL each, tied to a node, because its data is there.
+     * Servers of the cluster. Each server is a PostgreSQL instance pinned to the node that stores its data.
      *
      * @minItems 1
      * @maxItems 16
      */
     servers: Server[];
     /**
-     * One set of data on storage that the nodes of all servers see, in place of a copy on each node. Only the primary runs PostgreSQL; when its node is lost, another server goes on with the same data. It cannot be added to a cluster that has data, nor be taken away. Either `path`, or `driver` with its `options`.
+     * Stores the data on storage shared by all servers' nodes, instead of keeping a copy on each node. Only the primary runs PostgreSQL. If its node fails, another server starts with the same data. This field cannot be added or removed once the cluster has data. Specify either `path`, or `driver` and `options`.
      */
     sharedStorage?: {
       /**
-       * Folder under which every node has the storage mounted. The user 999 must be allowed to write there.
+       * Directory at which the storage is mounted on every node. It must be writable by UID 999.
        */
       path?: string;
       /**
-       * Docker volume driver with which each node mounts the storage.
+       * Docker volume driver that mounts the storage on each node.
        */
       driver?: string;
       /**
-       * Options of the driver, as for `docker volume create --opt`.
+       * Volume driver options, as for `docker volume create --opt`.
        */
       options?: {
         /**
-         * Value of one option, as the driver wants it.
+         * Value of the driver option.
          */
         [k: string]: string;
       };
     };
     /**
-     * One address for all clients: PgBouncer on the node of each server, which always leads to the primary. Without it clients connect to the servers themselves.
+     * Provides a stable address for clients by running PgBouncer on each server's node and routing connections to the current primary. If omitted, clients connect directly to the servers.
      */
     endpoint?: {
       /**
-       * Run it on these nodes instead, by their hostname or id. They need no server.
+       * Host names or IDs of the nodes that run the endpoint. These nodes do not have to run a server. Defaults to the servers' nodes.
        *
        * @minItems 1
        * @maxItems 100
        *
-       * Items: Hostname or id of a node.
+       * Items: Host name or ID of a node.
        */
       nodes?: string[];
       /**
-       * Port of each node that leads to the primary.
+       * Port on each endpoint node that routes connections to the primary.
        */
       port?: number;
       /**
-       * Port of each node that leads to the standbys, or to the primary when there is none. Without it there is no such port.
+       * Port on each endpoint node that routes connections to the standbys, or to the primary if no standby is available. If omitted, no read-only port is published.
        */
       readOnlyPort?: number;
       /**
-       * `session`: a client keeps its connection to PostgreSQL until it disconnects. `transaction`: it has one only during a transaction, so that many clients share few connections, and a change of the primary is only a pause; `SET`, `LISTEN`, temporary tables and advisory locks of a session do not work then.
+       * Connection pooling mode. With `session`, a client keeps its server connection until it disconnects. With `transaction`, a client holds a server connection only during a transaction, so many clients can share a few connections and stay connected when the primary changes. Transaction pooling does not support `SET`, `LISTEN`, temporary tables or session-level advisory locks.
        */
       pooling?: 'session' | 'transaction';
       /**
-       * Clients that can be connected to each node's endpoint. Those for whom PostgreSQL has no connection wait.
+       * Maximum number of client connections to the endpoint on each node. Clients wait if no server connection is available.
        */
       maxClients?: number;
     };
     /**
-     * Encryption of connections. Every server and endpoint has a certificate, for the name and the address of its node; `pgswarm connect --ca` prints what clients need to verify it.
+     * TLS settings for connections. Every server and endpoint has a certificate for the name and address of its node. `pgswarm connect --ca` prints the CA certificate that clients need for verification.
      */
     tls?: {
       /**
-       * `offered`: a client that asks for TLS gets it. `required`: one that does not is refused.
+       * Whether clients must use TLS. With `offered`, TLS is optional. With `required`, unencrypted connections are rejected.
        */
       mode?: 'offered' | 'required';
       /**
-       * Docker secret with a certificate of your own: its chain and its private key, as PEM. Servers and endpoint use it in place of their own ones. Another secret restarts them, one after the other.
+       * Docker secret that contains your own certificate chain and private key in PEM format. The servers and the endpoint use this certificate instead of the generated ones. Changing the secret causes a rolling restart.
        */
       secret?: string;
     };
     /**
-     * Where the cluster's first data comes from. Without it the database is empty. It counts once, while the data volumes are empty; later it means nothing.
+     * Source of the cluster's initial data. If omitted, the cluster starts with an empty database. This field applies only while the data volumes are empty and is ignored afterward.
      */
     bootstrap?: {
       restore: RestoreSource;
     };
     /**
-     * How standbys follow the primary.
+     * Settings for replication from the primary to the standbys.
      */
     replication?: {
       /**
-       * A commit is acknowledged only when standbys have it on disk. Without it replication is asynchronous.
+       * Enables synchronous replication, in which a commit is acknowledged only after standbys have flushed it to disk. If omitted, replication is asynchronous.
        */
       synchronous?: {
         /**
-         * `any`: as many of the standbys as `number` says. `first`: those with the highest `failover.priorities`.
+         * How synchronous standbys are chosen. With `any`, commits wait for any `number` standbys. With `first`, commits wait for the standbys with the highest `failover.priorities`.
          */
         mode?: 'any' | 'first';
         /**
-         * How many standbys must have a commit before it is acknowledged.
+         * Number of standbys that must confirm a commit before it is acknowledged.
          */
         number: number;
         /**
-         * `required`: without enough standbys writes wait. `preferred`: without enough standbys writes go on, and a failover in that time may lose them.
+         * Behavior when too few standbys are available. With `required`, writes block. With `preferred`, writes continue, but a failover during that period may lose them.
          */
         durability?: 'required' | 'preferred';
       };
     };
     /**
-     * Bounds of a planned change of primary.
+     * Limits for a switchover (a planned change of primary).
      */
     switchover?: {
       /**
-       * A new primary that is further behind than this is refused: writes would stop too long while it catches up.
+       * Maximum replication lag of the switchover target. A switchover to a standby with more lag is rejected, because catching up would prolong write downtime.
        */
       maxLag?: string;
       /**
-       * Writes are stopped at most this long. If the new primary is not there by then, the old one goes on and nothing is lost.
+       * Maximum write downtime during a switchover. If the new primary is not ready in time, the old primary resumes without data loss.
        */
       timeout?: string;
     };
     /**
-     * How settings that need a restart, and a new image, are brought to running servers: to one standby after the other, and then to the primary.
+     * Controls rolling updates, which apply a new image or settings that require a restart. The standbys are updated one at a time, followed by the primary.
      */
     update?: {
       /**
-       * `automatic`: a standby takes over, and the old primary is restarted as a standby; it becomes primary again when it is the declared one. `supervised`: the primary is left as it is until a person says `pgswarm restart` or `pgswarm promote`.
+       * How the primary is updated. With `automatic`, pgswarm switches over to a standby, restarts the old primary, and switches back if that server is the declared primary. With `supervised`, the primary is not updated until you run `pgswarm restart` or `pgswarm promote`.
        */
       primary?: 'automatic' | 'supervised';
       /**
-       * Within this time the servers get the image of an upgraded operator by themselves; a rollout that has begun goes on after it. Without a window they keep theirs until you say `pgswarm upgrade CLUSTER`. Changes of this file do not wait for it.
+       * Maintenance window in which the servers are automatically upgraded to the operator's image. A rollout in progress continues after the window closes. If omitted, the servers keep their image until you run `pgswarm upgrade CLUSTER`. Changes to the cluster file do not wait for the window.
        */
       window?: {
         /**
-         * When it begins, as in a crontab.
+         * Cron expression for the start of the window.
          */
         schedule: string;
         /**
-         * Time zone of the schedule, by its IANA name.
+         * IANA time zone of the schedule.
          */
         timeZone?: string;
         /**
-         * How long it lasts.
+         * Duration of the window.
          */
         duration?: string;
       };
     };
     /**
-     * What happens when the primary is gone.
+     * Controls how the cluster responds to a primary failure.
      */
     failover?: {
       /**
-       * `automatic`: when the primary is gone, a standby that is safe to promote takes over; the primary works under a lease and stops itself when nobody renews it. `manual`: no lease, and the cluster waits for the primary or for `pgswarm promote`.
+       * Failover mode. With `automatic`, an eligible standby is promoted when the primary fails; the primary holds a lease and fences itself if the lease expires. With `manual`, there is no lease, and the cluster waits until the primary returns or you run `pgswarm promote`.
        */
       mode?: 'automatic' | 'manual';
       /**
-       * Length of the primary's lease: a primary that is cut off from everybody is stopped within this time, and nobody else is promoted before.
+       * Duration of the primary's lease. An isolated primary is fenced within this time, and no standby is promoted until then.
        */
       ttl?: string;
       /**
-       * A standby that is known to miss more than this does not become primary in a failover. What the primary wrote after its last heartbeat, a second at most, is not known. With synchronous replication nothing may be missing.
+       * Maximum known replication lag of a failover candidate. WAL that the primary wrote after its last heartbeat (at most one second's worth) is not counted. With synchronous replication, the candidate must have every acknowledged commit.
        */
       maxLag?: string;
       /**
-       * Wait this much longer once the primary is known to be gone, in the hope that it comes back.
+       * Additional time to wait for a failed primary to recover before starting a failover.
        */
       delay?: string;
       /**
-       * Of candidates that have the same data the one with the highest number is promoted; 0 is never promoted. A server that is not named has 100.
+       * Failover priority of each server. Among candidates with the same data, the one with the highest priority is promoted. A server with priority 0 is never promoted. The default priority is 100.
        */
       priorities?: {
         /**
-         * Priority of the server of this name.
+         * Failover priority of the named server.
          */
         [k: string]: number;
       };
       /**
-       * What happens when the declared primary is back after a failover. `hold`: the new primary stays. `auto`: the role moves back by a switchover, after `failbackAfter`. `adopt`: the new primary stays, and is committed to the Git repository that the file comes from.
+       * Action to take when the declared primary returns after a failover. `hold` keeps the new primary. `auto` switches back after `failbackAfter`. `adopt` keeps the new primary and commits the change to the Git repository that contains the cluster file.
        */
       failback?: 'hold' | 'auto' | 'adopt';
       /**
-       * With `failback: auto`, how long the declared primary must have been streaming without a break.
+       * How long the declared primary must stream without interruption before `failback: auto` switches back to it.
        */
       failbackAfter?: string;
     };
     /**
-     * Every server keeps the whole WAL in its own archive volume: from there a standby that fell behind catches up, and the cluster can be restored to a point in time.
+     * WAL archiving settings. Every server archives all WAL to its own archive volume. The archives let lagging standbys catch up and enable point-in-time recovery (PITR).
      */
     archive?: {
       /**
-       * How WAL is compressed in the archive. `zstd` is small and fast; `none` costs no processor time and about ten times the space.
+       * Compression method for archived WAL. `zstd` is fast and compresses well. `none` saves CPU time but needs about ten times as much disk space.
        */
       compression?: 'zstd' | 'lz4' | 'gzip' | 'none';
       /**
-       * For servers with `replication: archive`, which get whole segments of 16 MB only: a segment that is not full is closed after this long. `0s`: none is. Without such a server it has no effect: every archive follows the segment in use, a second or two behind.
+       * Interval after which the primary switches to a new WAL segment, or `0s` to disable forced switches. This limits the lag of servers with `replication: archive`, which receive only complete 16 MB segments. The setting has no effect without such servers, because every archive copies the open segment within a second or two.
        */
       timeout?: string;
       remote?: RemoteArchive;
     };
     /**
-     * What every server may take of its node, and what is kept for it there, as under `deploy.resources` in a stack file. Without it there is no limit, or the one that you set with `docker service update`. A change gives the servers new containers, one after the other.
+     * CPU and memory limits and reservations for each server, like `deploy.resources` in a stack file. If omitted, no limits apply except those set with `docker service update`. A change replaces the servers' containers one at a time.
      */
     resources?: {
       /**
-       * It gets no more than this.
+       * Maximum resources that each server can use.
        */
       limits?: {
         /**
-         * Processors; 0.5 is half of one.
+         * CPU limit, such as 0.5 for half a CPU.
          */
         cpus?: number;
         /**
-         * Memory for everything in the container. PostgreSQL is killed when it wants more, so leave room for sessions: usual are a quarter of it as `shared_buffers` and three quarters as `effective_cache_size`. They are proposed, and never changed for you.
+         * Memory limit for the whole container. PostgreSQL is killed if it exceeds the limit, so leave enough memory for sessions. Typically, `shared_buffers` is 25% of the limit and `effective_cache_size` is 75%. pgswarm suggests these values but never sets them automatically.
          */
         memory?: string;
       };
       /**
-       * The node must have so much free for it.
+       * Resources that must be available on the node for each server.
        */
       reservations?: {
         /**
-         * Processors.
+         * Number of CPUs to reserve.
          */
         cpus?: number;
         /**
-         * Memory.
+         * Amount of memory to reserve.
          */
         memory?: string;
       };
     };
     /**
-     * Limits of the processes in every server's container, as under `ulimits` in a stack file. -1 is no limit.
+     * Process limits in each server's container, like `ulimits` in a stack file. Use -1 for no limit.
      */
     ulimits?: {
       /**
-       * Open files of one process.
+       * Maximum number of open files per process.
        */
       nofile?: number;
       /**
-       * Bytes of memory that a process may lock.
+       * Maximum locked memory per process, in bytes.
        */
       memlock?: number;
     };
     /**
-     * Where Docker keeps what the servers write to their log, as under `logging` in a stack file. Without it new containers keep 100 MB (`json-file`, `max-size: 20m`, `max-file: 5`), unless the manager's Docker has another driver as its default.
+     * Docker logging configuration for the servers, like `logging` in a stack file. If omitted, new containers keep 100 MB of logs (`json-file`, `max-size: 20m`, `max-file: 5`), unless the manager's Docker daemon has a different default driver.
      */
     logging?: {
       /**
-       * Docker's log driver. `pgswarm logs` can read `json-file`, `local` and `journald`.
+       * Docker logging driver. `pgswarm logs` supports `json-file`, `local` and `journald`.
        */
       driver?: string;
       /**
-       * Options of the driver. Without them `json-file` keeps 100 MB.
+       * Logging driver options. If omitted, `json-file` keeps 100 MB of logs.
        */
       options?: {
         /**
@@ -526,53 +526,53 @@ export interface PostgresCluster {
       };
     };
     /**
-     * What happens when this file is removed from the Git repository that the operator follows. `retain`: the cluster goes on. `delete`: it is stopped and taken away; its volumes are kept, and the file brought back brings the data back.
+     * Action to take when this file is removed from the Git repository that the operator watches. With `retain`, the cluster keeps running. With `delete`, the cluster is stopped and removed, but its volumes are kept, so restoring the file recreates the cluster with its data.
      */
     deletionPolicy?: 'retain' | 'delete';
     /**
-     * When backups are taken, and how long they are kept.
+     * Backup schedules, retention policy and restore drills.
      */
     backup?: {
       /**
-       * What every server throws away of its own archive: backups that no rule wants, then the WAL that no backup needs any more. Without a rule everything is kept, and the disks fill.
+       * Retention policy for each server's archive. Expired backups are deleted first, followed by the WAL that no remaining backup needs. Without a policy, nothing is deleted and the disks eventually fill up.
        */
       retention?: {
         /**
-         * So many backups stay, the newest that can be restored; increments count, and what they build on stays with them. Snapshots and base backups are counted together, dumps for themselves.
+         * Number of most recent restorable backups to keep. Incremental backups count toward this number, and the backups they depend on are also kept. Snapshots and base backups are counted together; dumps are counted separately.
          */
         keep?: number;
         /**
-         * The cluster can be restored to every point since then. With `keep`, too, a backup stays for as long as either of the two wants it.
+         * Length of the recovery window, within which the cluster can be restored to any point in time. If `keep` is also set, a backup is kept as long as either rule requires it.
          */
         maxAge?: string;
       };
       /**
-       * Restore tests: a standby, or else the primary, restores the newest backup and all WAL into a copy on its archive volume, looks at it, and throws it away. So one knows that the data can be had back, and how long that takes.
+       * Restore drills verify that the data can be restored and measure the recovery time. A standby, or the primary if there is none, restores the newest backup and all WAL to a temporary copy on its archive volume, checks the copy, and deletes it.
        */
       drill?: {
         /**
-         * When, as in a crontab. Without it only `pgswarm drill` makes one.
+         * Cron expression for restore drills. If omitted, drills run only on request, with `pgswarm drill`.
          */
         schedule?: string;
         /**
-         * Time zone of the schedule, by its IANA name.
+         * IANA time zone of the schedule.
          */
         timeZone?: string;
         /**
-         * A query of the cluster's database that must say true of the restored data.
+         * Validation query to run in the restored copy of the cluster's database. The drill fails unless the query returns true.
          */
         query?: string;
         /**
-         * The server that makes it. Without it a standby does, if there is one.
+         * Server that runs the drill. By default, a standby is preferred.
          */
         server?: string;
         /**
-         * `true`: the backup and the WAL are fetched from off site (`archive.remote`), as if every node was lost.
+         * Whether to download the backup and WAL from the off-site copy (`archive.remote`), which simulates the loss of every node.
          */
         remote?: boolean;
       };
       /**
-       * Backups that are taken by themselves. Of several that are due at once the one that stands first is taken first.
+       * Schedules for automatic backups. Backups that are due at the same time run in the order listed.
        *
        * @maxItems 16
        */
@@ -581,49 +581,49 @@ export interface PostgresCluster {
   };
 }
 /**
- * One server.
+ * A PostgreSQL instance and its placement.
  */
 export interface Server {
   /**
-   * Name of the server, unique in the cluster and never reused for other data. Small letters, digits and `-`, at most 30 characters.
+   * Name of the server. It must be unique in the cluster and must not be reused for different data. Use at most 30 lowercase letters, digits and hyphens.
    */
   name: string;
   node: NodeChoice;
   /**
-   * Port on the node at which clients reach this server.
+   * Port that is published on the node for client connections to this server.
    */
   port?: number;
   /**
-   * `streaming`: this server follows the primary moment by moment. `archive`: it is fed from the archives alone, a segment at a time; it never takes over by itself, and no commit waits for it.
+   * How the standby receives WAL. With `streaming`, it uses streaming replication. With `archive`, it restores complete segments from the archives, is never promoted automatically, and is never synchronous.
    */
   replication?: 'streaming' | 'archive';
   /**
-   * Whether this server answers queries while it is a standby. `false` only with `replication: archive`. A change takes effect with `pgswarm restart`.
+   * Whether the server accepts read-only queries as a standby. `false` requires `replication: archive`. Run `pgswarm restart` for a change to take effect.
    */
   hotStandby?: boolean;
   /**
-   * This server replays every commit so much later than the primary made it: time to notice a mistake. It never takes over by itself, and no commit waits for it.
+   * Delay before this standby replays each commit, which gives you time to notice a mistake. A delayed standby is never promoted automatically and is never synchronous.
    */
   applyDelay?: string;
   /**
-   * Another server of the cluster, which this one follows instead of the primary while both are standbys. It must stream itself, without `applyDelay`. While it cannot pass WAL on, this server follows the next one above, at last the primary. No commit waits for a server that follows a standby.
+   * Standby from which this server streams instead of the primary (cascading replication). The upstream must be a streaming standby without `applyDelay`. While the upstream cannot forward WAL, this server streams from the next server up the chain, and ultimately from the primary. A cascaded standby is never synchronous.
    */
   upstream?: string;
 }
 /**
- * The Swarm node that the server is tied to: exactly one of `hostname`, `id` and `labels`.
+ * Swarm node that the server is pinned to. Specify exactly one of `hostname`, `id` and `labels`.
  */
 export interface NodeChoice {
   /**
-   * The node's hostname, as `docker node ls` shows it.
+   * Host name of the node, as shown by `docker node ls`.
    */
   hostname?: string;
   /**
-   * The node's id, as `docker node ls` shows it: for nodes that share a hostname.
+   * ID of the node, as shown by `docker node ls`. Use the ID if several nodes have the same host name.
    */
   id?: string;
   /**
-   * Labels that the node carries, all of them; they must fit one node only. Set one with `docker node update --label-add rack=b NODE`.
+   * Labels that select the node. Exactly one node must have all of these labels. To add a label, run `docker node update --label-add rack=b NODE`.
    */
   labels?: {
     /**
@@ -633,99 +633,99 @@ export interface NodeChoice {
   };
 }
 /**
- * Another cluster's archive: a backup in it, and the WAL behind that. The other cluster need not exist any more, and nothing of it is changed.
+ * Restores a backup and subsequent WAL from another cluster's archive. The source cluster does not have to exist anymore, and is never modified.
  */
 export interface RestoreSource {
   /**
-   * Name of the other cluster; with `server`.
+   * Name of the source cluster. Use together with `server` or `remote`.
    */
   from?: string;
   /**
-   * The server of the other cluster whose archive volume is read. It must be on the node of this cluster's `primary`.
+   * Server of the source cluster whose archive volume is read. The volume must be on the same node as this cluster's `primary`.
    */
   server?: string;
   /**
-   * Instead of `from` and `server`: the archive volume by its name in Docker, such as one that was copied to this node.
+   * Name of the Docker volume that contains the archive, such as a volume copied to the primary's node. Use instead of `from` and `server`.
    */
   volume?: string;
   /**
-   * `true`: from the copy off site that `archive.remote` of this file leads to. `from` names the other cluster, and no `server` is needed.
+   * Whether to restore from the off-site store configured in this file's `archive.remote`. Set `from` to the source cluster, and omit `server`.
    */
   remote?: boolean;
   /**
-   * Id of the backup to begin with, as `pgswarm backups` shows it. Without it the newest one that ends before the target.
+   * ID of the backup to restore, as shown by `pgswarm backups`. Defaults to the newest backup that ends before the recovery target.
    */
   backup?: string;
   /**
-   * To which point: exactly one of `time`, `lsn`, `xid`, `name`, `immediate` and `latest`.
+   * Recovery target. Specify exactly one of `time`, `lsn`, `xid`, `name`, `immediate` and `latest`.
    */
   target: {
     /**
-     * A moment, with its time zone: what was committed by then.
+     * Timestamp, including a time zone, up to which commits are recovered.
      */
     time?: string;
     /**
-     * A WAL position, as `pg_current_wal_lsn()` shows it.
+     * LSN to recover to, in the format returned by `pg_current_wal_lsn()`.
      */
     lsn?: string;
     /**
-     * A transaction, by the number that `pg_current_xact_id()` shows.
+     * Transaction ID to recover to, as returned by `pg_current_xact_id()`.
      */
     xid?: string | number;
     /**
-     * A restore point, by the name that was given to `pg_create_restore_point()`.
+     * Name of a restore point created with `pg_create_restore_point()`.
      */
     name?: string;
     /**
-     * `true`: the end of the backup, as soon as the data is consistent.
+     * If `true`, recovery stops at the end of the backup, as soon as the data is consistent.
      */
     immediate?: boolean;
     /**
-     * `true`: the end of the WAL that the archive has.
+     * If `true`, recovery continues to the end of the archived WAL.
      */
     latest?: boolean;
     /**
-     * Stop just before the time, position or transaction instead of just after it.
+     * Whether to stop just before the target time, LSN or transaction instead of just after it.
      */
     exclusive?: boolean;
     /**
-     * Timeline on whose way the point lies: `latest`, `current` (that of the backup) or its number. Without it `latest`.
+     * Timeline to recover along. Use `latest` (the default), `current` (the backup's timeline) or a timeline number.
      */
     timeline?: string | number;
   };
 }
 /**
- * A copy of all WAL and backups off site, so that the loss of every node is not the loss of every backup. One server copies what its archive has, encrypted. Either `s3` or `volume` says where.
+ * Keeps an off-site copy of all WAL and backups, so that the data survives the loss of every node. One server encrypts and uploads the contents of its archive. Specify either `s3` or `volume` as the destination.
  */
 export interface RemoteArchive {
   s3?: S3Bucket;
   /**
-   * Docker volume that leads to another place, such as one on NFS: the same name on every server's node.
+   * Docker volume backed by off-site storage, such as NFS. The volume must have the same name on every server's node.
    */
   volume?: string;
   /**
-   * Docker secret with lines `encryption-key = …`, and for a bucket `access-key-id = …` and `secret-access-key = …`. Keep a copy of it off site, too: without the key nobody can read the backups.
+   * Docker secret that contains the off-site keys. It requires the line `encryption-key = …` and, for S3, `access-key-id = …` and `secret-access-key = …`. Keep a copy of the secret off-site, because the backups cannot be decrypted without the key.
    */
   secret: string;
 }
 /**
- * A bucket of an S3-compatible store.
+ * Destination bucket in an S3-compatible object store.
  */
 export interface S3Bucket {
   /**
-   * Its name.
+   * Name of the bucket.
    */
   bucket: string;
   /**
-   * Address of the store, with `https://`. Without it Amazon's own of the region.
+   * URL of the object store, including `https://`. Defaults to the Amazon S3 endpoint for the region.
    */
   endpoint?: string;
   /**
-   * Region of the bucket; stores that have none take any.
+   * Region of the bucket. Stores without regions accept any value.
    */
   region?: string;
   /**
-   * Names in the bucket begin so, then with the cluster's name. Two Swarms that use one bucket need one each.
+   * Prefix that precedes the cluster name in object names. Swarms that share a bucket must use different prefixes.
    */
   prefix?: string;
   /**
@@ -734,35 +734,35 @@ export interface S3Bucket {
   addressing?: 'path' | 'virtual-host';
 }
 /**
- * One schedule.
+ * A backup schedule.
  */
 export interface Schedule {
   /**
-   * Name of the schedule, unique in the cluster. Small letters, digits and `-`, at most 30 characters.
+   * Name of the schedule, which must be unique in the cluster. Use at most 30 lowercase letters, digits and hyphens.
    */
   name: string;
   /**
-   * When, as in a crontab: minute, hour, day of the month, month and day of the week, or `@hourly`, `@daily`, `@weekly`, `@monthly`.
+   * Cron expression for the backup. Use five fields (minute, hour, day of month, month, day of week), or `@hourly`, `@daily`, `@weekly` or `@monthly`.
    */
   schedule: string;
   /**
-   * Time zone of the schedule, by its IANA name.
+   * IANA time zone of the schedule.
    */
   timeZone?: string;
   /**
-   * `base`: of the whole server, by pg_basebackup. `dump`: of its databases, by pg_dump. `snapshot`: of the whole server, by the file system, in no time and no room where it can clone files.
+   * Backup method. `base` copies the whole server with pg_basebackup. `dump` exports the databases with pg_dump. `snapshot` copies the whole server at the file system level, which takes almost no time or disk space if the file system can clone files.
    */
   method?: 'base' | 'dump' | 'snapshot';
   /**
-   * Only what has changed since the newest base backup; a full one where there is none. Needs `summarize_wal: on` among the parameters.
+   * Whether to store only the changes since the newest base backup. If there is no base backup, a full backup is taken. Requires `summarize_wal: on` under `postgres.parameters`.
    */
   incremental?: boolean;
   /**
-   * The server that takes it. Without it a standby does, if there is one.
+   * Server that takes the backup. By default, a standby is preferred.
    */
   server?: string;
   /**
-   * No backup is taken; what would have been due meanwhile is not made up for.
+   * Whether the schedule is suspended. Backups that are missed during the suspension are not taken later.
    */
   suspend?: boolean;
 }
