@@ -1,6 +1,6 @@
 /**
- * Writes what follows from the schema: types and defaults for the code, the reference for people.
- * `npm run generate`; test/tidy proves that both are fresh.
+ * Generates the TypeScript types, defaults and reference page from the schema. Run it with `npm run
+ * generate`; test/tidy checks that the generated files are up to date.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ interface Schema {
 }
 
 export interface GeneratedFile {
-  /** Relative to the package. */
+  /** The output path, relative to the package root. */
   readonly path: string;
   readonly text: string;
 }
@@ -61,7 +61,7 @@ export const DEFAULTS = ${defaults} as const;
   return format(text, { ...style, parser: 'typescript' });
 }
 
-/** The defaults below a schema, in the shape of the document; undefined when there are none. */
+/** Collects a schema's defaults in the shape of the document, or undefined if it has none. */
 function defaultsOf(schema: Schema): unknown {
   if (schema.default !== undefined) return schema.default;
   if (schema.items !== undefined) return defaultsOf(schema.items);
@@ -93,7 +93,7 @@ function renderReference(schema: Schema): string {
   ].join('\n\n');
 }
 
-/** The table of an object, then those of the objects below it. */
+/** Renders the table of an object's fields, followed by the tables of its nested objects. */
 function renderObject(path: string, schema: Schema): string[] {
   const fields = Object.entries(schema.properties ?? {});
   if (fields.length === 0) return [];

@@ -1,10 +1,11 @@
 /**
- * Notes in `crds/postgresql-parameters.json` what a running PostgreSQL knows of its parameters; a file
- * is checked by that before a server sees it. For a new version of PostgreSQL:
+ * Records the parameter definitions of a running PostgreSQL server in
+ * `crds/postgresql-parameters.json`, which is used to validate cluster files offline. To add a
+ * PostgreSQL version, run:
  *
- *     npx ts-node crds/parameters.ts postgres://postgres@localhost/postgres
+ * npx ts-node crds/parameters.ts postgres://postgres@localhost/postgres
  *
- * Those of PostgreSQL 16 are put together from 15, 17 and the release notes.
+ * The definitions for PostgreSQL 16 were derived from versions 15 and 17 and the release notes.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +15,7 @@ import { format, resolveConfig } from 'prettier';
 import { type ParameterForm, type ParameterForms } from '../src/core/spec/parameter-forms';
 
 const FILE = join(__dirname, 'postgresql-parameters.json');
-/** `internal` ones can be set by nobody. */
+/** Excludes `internal` parameters, which are read-only. */
 const QUERY = `
 select lower(name) as name, vartype as type, unit, min_val::float8 as min, max_val::float8 as max,
        enumvals as values, current_setting('server_version_num')::int / 10000 as version
@@ -27,7 +28,7 @@ type Row = {
   readonly version: number;
 };
 
-/** What is the same in several versions is written once. */
+/** Adds a version's definition, merging it with identical definitions of other versions. */
 function withRow(forms: readonly ParameterForm[], { version, ...form }: Row): ParameterForm[] {
   const { type, unit, min, max, values } = form;
   const known = Object.entries({ type, unit, min, max, values }).filter(

@@ -193,7 +193,7 @@ function truncatedReach(
   return null;
 }
 
-/** The WAL included in the backup may extend beyond the archive. */
+/** Returns the end of replay, allowing for WAL in the backup that extends beyond the archive. */
 function endBehind(
   { stopLsn }: BaseBackup,
   furthest: SegmentRange | undefined,

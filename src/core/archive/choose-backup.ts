@@ -216,8 +216,8 @@ const isBehind = (atMs: number, lsn: Lsn, around: Archived): boolean =>
   milestonesOf(around).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
 
 /**
- * Less certain than `isBehind`, because a milestone recorded late or on a lagging standby
- * understates the WAL position.
+ * Whether the WAL had probably not passed `lsn` by `atMs`. This is not certain, because a milestone
+ * recorded late or on a lagging standby understates the WAL position.
  */
 const isBefore = (atMs: number, lsn: Lsn, around: Archived): boolean =>
   milestonesOf(around).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);

@@ -15,7 +15,10 @@ export interface ComparedArchive extends ArchiveContents {
 export interface Gap {
   /** The first missing file. */
   readonly file: string;
-  /** Repair fetches the oldest segments first, so this grows while it approaches the gap. */
+  /**
+   * The number of archived segments before the gap. Repair fetches the oldest segments first, so a
+   * growing count indicates progress.
+   */
   readonly segmentsBefore: number;
 }
 
@@ -24,7 +27,10 @@ export interface TrackedGap extends Gap {
   readonly seenAtMs: number;
 }
 
-/** Longer than two repair passes plus the timeout for fetching one file. */
+/**
+ * A gap counts as persistent after this time, which exceeds two repair passes plus the timeout for
+ * fetching one file.
+ */
 const LASTING_AFTER_MS = 90_000;
 
 /** Finds the first file that the archive lacks for replay from its oldest backup. */

@@ -5,7 +5,7 @@ import { type WindowReport } from './window-report';
 
 export interface ArchiveStatus {
   readonly lastArchivedWal: string | null;
-  /** ISO 8601. */
+  /** When the last WAL file was archived, in ISO 8601. */
   readonly lastArchivedAt: string | null;
   /** ISO 8601, or null if archiving is not failing. */
   readonly failedSince: string | null;

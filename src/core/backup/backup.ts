@@ -49,11 +49,11 @@ export interface Backup {
   /** The server on which the backup was taken. */
   readonly server: string;
   readonly systemIdentifier: string;
-  /** For example, `17.6`. */
+  /** The full PostgreSQL version, such as `17.6`. */
   readonly postgresVersion: string;
   /** Null for a dump, on which WAL cannot be replayed. */
   readonly wal: BackupWal | null;
-  /** ISO 8601. */
+  /** When the backup started, in ISO 8601. */
   readonly startedAt: string;
   readonly stoppedAt: string;
   /** The total size of the files in the backup directory. */
@@ -75,7 +75,7 @@ export interface BackupWal {
  * restore.
  */
 export interface Verification {
-  /** ISO 8601. */
+  /** When the backup was verified, in ISO 8601. */
   readonly at: string;
   /** The error from pg_verifybackup or pg_restore, or null on success. */
   readonly problem: string | null;

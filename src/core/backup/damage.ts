@@ -1,4 +1,4 @@
-/** How a copy that no longer matches its checksums affects other decisions. */
+/** Determines how a corrupt backup copy affects restores, retention and dependent backups. */
 import { isOfDataDirectory, type CataloguedBackup } from './backup';
 import { type BackupSummary } from './task';
 

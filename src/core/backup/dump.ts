@@ -144,5 +144,5 @@ function compressionOf({ compression, majorVersion }: DumpPlan): string {
   return compression === 'none' ? '0' : '1';
 }
 
-/** Manual: "Keyword/Value Connection Strings". */
+/** Quotes a value for libpq (manual: "Keyword/Value Connection Strings"). */
 const quote = (name: string): string => `'${name.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;

@@ -17,7 +17,7 @@ export interface LoadRequest {
   readonly at: string;
 }
 
-/** Stored in the state record. */
+/** A pending or running load, as stored in the state record. */
 export interface LoadTask {
   readonly request: LoadRequest;
   /**

@@ -9,7 +9,7 @@ export interface ListedFile {
   /** Relative to the backup directory. */
   readonly path: string;
   readonly bytes: number;
-  /** In hexadecimal. */
+  /** The checksum of the file, in hexadecimal. */
   readonly sha256: string;
 }
 
@@ -19,7 +19,7 @@ export interface StoredList {
   readonly files: readonly ListedFile[];
 }
 
-/** `metadata`: only `backup.json` and `files.json`. */
+/** Selects the files to list. `metadata` covers only `backup.json` and `files.json`. */
 export type ListScope = 'all' | 'metadata';
 
 const SHA256 = /^[0-9a-f]{64}$/;

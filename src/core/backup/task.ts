@@ -14,11 +14,11 @@ export interface BackupRequest {
   /** If null, a standby is preferred. */
   readonly server: string | null;
   readonly by: string;
-  /** ISO 8601. */
+  /** When the backup was requested, in ISO 8601. */
   readonly at: string;
 }
 
-/** Stored in the state record. */
+/** A pending or running backup, as stored in the state record. */
 export interface BackupTask {
   readonly request: BackupRequest;
   /** Null until the backup starts. */
@@ -29,7 +29,7 @@ export interface BackupTask {
 export interface BackupResult {
   readonly id: string;
   readonly server: string;
-  /** ISO 8601. */
+  /** When the backup ended, in ISO 8601. */
   readonly at: string;
   /** Null if the backup was stored and verified. */
   readonly problem: string | null;

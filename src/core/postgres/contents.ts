@@ -43,7 +43,7 @@ export interface CollationChange {
 
 export const NAMES_MAX = 5;
 
-/** `a, b and 3 more`. */
+/** Formats a truncated list as `a, b and 3 more`. */
 export const listNames = ({ count, names }: Named): string =>
   count > names.length ? `${names.join(', ')} and ${count - names.length} more` : names.join(', ');
 

@@ -10,7 +10,7 @@ export interface RoleSeen {
   readonly canLogin: boolean;
   readonly connectionLimit: number;
   readonly memberOf: readonly string[];
-  /** `name=value`. */
+  /** The role's settings, each in the form `name=value`. */
   readonly settings: readonly string[];
   /** The REPLICATION attribute. Absent means false. */
   readonly canReplicate?: boolean;
@@ -23,7 +23,7 @@ export interface DatabaseSeen {
   readonly connectionLimit: number;
   /** The ICU locale or the libc collation. */
   readonly locale: string;
-  /** `name=value`, for all roles. */
+  /** The database's settings that apply to all roles, each in the form `name=value`. */
   readonly settings: readonly string[];
 }
 
@@ -116,7 +116,7 @@ function replicationAttributes(
 }
 
 interface Settings {
-  /** By lower-case name. */
+  /** The desired values, keyed by lowercase setting name. */
   readonly wanted: ReadonlyMap<string, string>;
   readonly present: ReadonlyMap<string, string>;
   /** The new value of the `GIVEN` setting. */

@@ -88,5 +88,5 @@ export function sessionOptions(
   return [...values].map(([name, value]) => `-c ${name}=${escaped(value)}`).join(' ');
 }
 
-/** Manual: "libpq: options". */
+/** Escapes spaces and backslashes, as libpq's `options` parameter requires. */
 const escaped = (value: string): string => value.replaceAll(/[\\ ]/g, '\\$&');

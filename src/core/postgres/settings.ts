@@ -487,13 +487,13 @@ export function assignments(parameters: Parameters): readonly string[] {
     .map(([name, value]) => `${name} = ${quoteSetting(value)}`);
 }
 
-/** Manual: "Parameter Names and Values"; a newline must be written as an escape. */
+/** Quotes a configuration value, escaping newlines (manual: "Parameter Names and Values"). */
 function quoteSetting(value: string): string {
   const escaped = value.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n');
   return `'${escaped}'`;
 }
 
-/** Manual: "Keyword/Value Connection Strings". */
+/** Quotes a value for libpq if necessary (manual: "Keyword/Value Connection Strings"). */
 function quoteConnectionValue(value: string): string {
   if (/^[\w./:-]+$/.test(value)) return value;
   return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;

@@ -42,7 +42,7 @@ export interface SubscriptionSeen {
 
 /** The state observed on the publisher. */
 export interface PublisherSeen {
-  /** `server_version_num` */
+  /** The publisher's `server_version_num`. */
   readonly version: number;
   /** The server's start time. With microsecond precision, it identifies the server. */
   readonly startedAt: string;

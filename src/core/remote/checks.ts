@@ -1,4 +1,4 @@
-/** What a schema cannot say of `spec.archive.remote`. */
+/** Validation of `spec.archive.remote` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
 import { errorAt, warningAt, type Finding } from '../spec/findings';
 
@@ -7,7 +7,8 @@ const AT = 'spec.archive.remote';
 export function checkRemote({ archive }: SpecDraft): Finding[] {
   const remote = archive?.remote;
   if (remote === undefined) return [];
-  // A field that is there but wrong has its own finding; its key is kept.
+  // Test for keys instead of values, because an invalid field keeps its key and is reported
+  // separately.
   const places = ['s3', 'volume'].filter((name) => name in remote);
   if (places.length !== 1) {
     const message =

@@ -117,7 +117,7 @@ export function planDownload(
     isAvailable(database, item) && (segment === null || contains(needed, segment));
   const available = [...walItems(database.items, isRelevant)];
   const segments = available.filter(({ segment }) => segment !== null);
-  // Naming a backup settles which of two histories led to it.
+  // An explicitly chosen backup makes conflicting history files of earlier timelines irrelevant.
   const since = request.backup === null ? 0 : choice.backup.timeline;
   const ancestors = lineageOf(choice.timeline, archive.histories)?.history ?? [];
   const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
@@ -129,7 +129,7 @@ export function planDownload(
   const because = kind === 'latest' ? whyNotLatest(request, choice, archive) : null;
   if (because !== null) return { code: 'WalMissing', because };
   const chains = candidates.flatMap((backup) => chainOf(backup, archive.backups).chain);
-  // A segment can be stored with several compressions.
+  // Deduplicate segments that were uploaded with several compression methods.
   const unique = new Map(segments.map(({ file, item }) => [renderWalFile(file), item]));
   return {
     backups: [...new Set(chains.map(({ id }) => id))],
@@ -153,7 +153,10 @@ function preferStarted(
   return other.reach.untilLsn === best.reach.untilLsn ? other : best;
 }
 
-/** Version 0.2.0 let two restored clusters of the same name upload into one folder. */
+/**
+ * Finds a WAL file that is stored with two different hashes. This can happen because version 0.2.0
+ * let two restored clusters with the same name upload to one folder.
+ */
 function findConflict(files: readonly WalItem[]): Refusal | null {
   const byName = new Map<string, WalItem>();
   for (const each of files) {

@@ -4,7 +4,7 @@ import { isStreaming, type ServerView, type View } from '../situation';
 import { POSITION_AGE_MS } from './positions';
 import { type UploadContext } from './report';
 
-/** A handover costs a full listing, so a brief failure does not cause one. */
+/** Changing the uploader requires a full listing of the store, so brief failures are tolerated. */
 const HANDOVER_AFTER_MS = 30_000;
 
 function hasBrokenArchive({ report }: ServerView): boolean {
@@ -12,7 +12,7 @@ function hasBrokenArchive({ report }: ServerView): boolean {
   return (failure?.forMs ?? 0) >= HANDOVER_AFTER_MS || behindMs >= 2 * HANDOVER_AFTER_MS;
 }
 
-/** null: nobody does. */
+/** Returns the name of the server that should upload, or null if there is nothing to upload. */
 export function remoteCopier(view: View): string | null {
   const { spec, servers, state } = view;
   if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;

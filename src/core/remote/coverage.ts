@@ -15,11 +15,11 @@ import { partOf, type Run, type StoreIndex } from './store-index';
 export interface StoreContents {
   readonly index: StoreIndex;
   readonly segmentBytes: number;
-  /** Complete and readable in the store. */
+  /** The backups that are complete and readable in the store. */
   readonly backups: readonly BaseBackup[];
   /** Every backup with a description in the store, even if its data is incomplete. */
   readonly described: readonly BaseBackup[];
-  /** The amount of WAL that a run of an open segment is known to contain. */
+  /** Returns the number of WAL bytes that an upload of an open segment is known to contain. */
   readonly openBytes: (run: Run) => number;
 }
 

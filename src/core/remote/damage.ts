@@ -13,7 +13,7 @@ export interface DamageReport {
 const REPORTED_MAX = 50;
 const NAMED_MAX = 3;
 
-/** Much shorter than the object's name. A collision only causes an additional download. */
+/** Returns a compact ID for a part. A collision only causes an additional download. */
 export const partId = ({ run, index }: Part): string => `${run}/${index}`;
 
 /** `objects` is keyed by object name. */
@@ -30,7 +30,10 @@ export function describeDamage(names: readonly string[]): string {
   return `off-site objects ${listed}${more} are damaged`;
 }
 
-/** `finalBytes` is the size that the run's final part had earlier, if known. */
+/**
+ * Whether a part's listed size indicates damage. `finalBytes` is the previously observed size of
+ * the upload's final part, if known.
+ */
 export function hasWrongSize(
   { item, isLast, bytes }: ListedPart,
   finalBytes: number | null,

@@ -1,18 +1,21 @@
-/** What the last remote drill found out about the off-site copy, and whether that still applies. */
+/** Tracks problems found by the last off-site restore drill until they are resolved. */
 import { type TrialResult } from '../restore/trial';
 import { type DamageReport } from './damage';
 import { type StoreReport } from './report';
 
 export interface DrillFinding {
   readonly id: string;
-  /** ISO 8601. */
+  /** When the drill ended, in ISO 8601. */
   readonly at: string;
   readonly damage: DamageReport | null;
   /** A failure that repairing `damage` may not resolve, so only another drill clears it. */
   readonly failure: string | null;
 }
 
-/** These failures are no evidence about the contents of the store, or the uploader reports them. */
+/**
+ * Failure reasons that reveal nothing about the store's contents, or that the uploader already
+ * reports.
+ */
 const INCONCLUSIVE = new Set([
   'ClockWrong',
   'NoRoom',

@@ -1,6 +1,6 @@
 /**
- * Groups the pages of a listing by item. A store can hold a million segments, so the indexes of a
- * run are dropped as soon as it is complete: `runs` contains only incomplete runs.
+ * Groups a paginated store listing by item. A store can hold a million segments, so part indexes
+ * are kept only for incomplete uploads to limit memory use.
  */
 import { type Items, type ItemSeen, type Part } from './parts';
 

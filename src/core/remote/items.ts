@@ -13,7 +13,10 @@ export const ABOUT = 'about/';
 export const OWNER = 'owner/';
 export const REPLACED = 'replaced/';
 
-/** Only the name of a marker matters, so it needs no key and cannot be damaged. */
+/**
+ * Marker objects carry all their information in their names, so they need no decryption key and
+ * cannot be damaged.
+ */
 export const isMarker = (item: string): boolean =>
   item.startsWith(OWNER) || item.startsWith(REPLACED);
 
@@ -23,6 +26,9 @@ export const walItem = (stored: StoredFile): string =>
 export const storedFileOf = (item: string): StoredFile | null =>
   item.startsWith(WAL) ? parseStoredFile(item.slice(item.lastIndexOf('/') + 1)) : null;
 
-/** PostgreSQL's file name for a WAL item, whatever its hash and compression; otherwise the item. */
+/**
+ * Returns an item's index key: the PostgreSQL file name (without hash or compression suffix) for
+ * WAL, and the item name for anything else.
+ */
 export const entryOf = (item: string): string =>
   item.startsWith(WAL) ? item.slice(item.lastIndexOf('/') + 1, item.lastIndexOf('-')) : item;

@@ -17,7 +17,9 @@ export interface StoreListing {
   readonly cluster: string;
   /** Whether every object that a restore to "latest" needs was downloaded and decrypted. */
   readonly isVerified: boolean;
-  /** What prevents a restore to "latest" that names no backup; null if nothing does. */
+  /**
+   * Why a restore to "latest" without an explicit backup would fail, or null if it would succeed.
+   */
   readonly problem: string | null;
   readonly databases: readonly DatabaseListing[];
 }

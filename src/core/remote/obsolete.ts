@@ -1,4 +1,4 @@
-/** Decides which runs can be deleted because other objects in the store replace them. */
+/** Decides which uploads can be deleted because other objects in the store supersede them. */
 import { parseSegment } from '../archive/wal-files';
 import { belongs } from '../archive/way';
 import { compareLsn } from '../postgres/lsn';
@@ -9,13 +9,16 @@ import { hashOf, isComplete, type Run, type StoreIndex } from './store-index';
 
 export interface Obsolete {
   readonly runs: readonly Run[];
-  /** Must still exist in the store when the runs are deleted. */
+  /** The superseding upload, which must still exist when the obsolete uploads are deleted. */
   readonly replacement?: Run;
 }
 
 const NONE: Obsolete = { runs: [] };
 
-/** Incomplete, damaged and old-key runs, once the same content exists under the current key. */
+/**
+ * Finds uploads that are incomplete, damaged or encrypted with an old key, provided that the same
+ * content is stored under the current key.
+ */
 export function replacedRuns(index: StoreIndex, entry: string): Obsolete {
   const replacement = index.readable(entry);
   if (replacement?.key !== 'current') return NONE;
@@ -26,7 +29,10 @@ export function replacedRuns(index: StoreIndex, entry: string): Obsolete {
   return { runs, replacement };
 }
 
-/** `own` is the run to which this server appends. A previous uploader may have stored more WAL. */
+/**
+ * Finds superseded uploads of an open segment. `own` is the upload to which this server appends. A
+ * previous uploader's copy is kept while it may contain more WAL.
+ */
 export function replacedOpenRuns(
   { index, segmentBytes, openBytes }: StoreContents,
   entry: string,
@@ -63,7 +69,7 @@ export function abandonedBackups(
   return { runs };
 }
 
-/** Markers whose damaged run has been deleted. */
+/** Finds replacement markers that refer to a damaged upload that has since been deleted. */
 export function unusedMarkers(index: StoreIndex): Obsolete {
   const unused = [...index.metadata].filter((entry) => {
     const run = parseReplacement(entry);

@@ -1,5 +1,5 @@
 /**
- * What the copy off site consists of. It has the files of an archive volume, each of them an item in parts:
+ * The layout of the off-site copy. Each archived file or backup is an item, stored in numbered parts:
  *
  *     <cluster>/<system identifier>/wal/<folder>/<stored file>/<run>/000000
  *     <cluster>/<system identifier>/backups/<id>/<run>/000000 … 000017.end
@@ -26,13 +26,13 @@ export interface ListedPart extends Part {
   readonly bytes?: number | undefined;
 }
 
-/** What is there of an item. */
+/** The uploads of one item, as found in a store listing. */
 export interface ItemSeen {
-  /** By run: the indexes that are there. */
+  /** The indexes of the stored parts, keyed by upload ID. */
   readonly runs: ReadonlyMap<string, ReadonlySet<number>>;
-  /** The run that is complete, and of how many parts; null: none is. */
+  /** The ID and part count of a complete upload, or null if no upload is complete. */
   readonly whole: { readonly run: string; readonly parts: number } | null;
-  /** Further complete runs, which may use other keys; absent if there are none. */
+  /** Additional complete uploads, which may use different keys. Absent if there are none. */
   readonly alternatives?: readonly { readonly run: string; readonly parts: number }[];
 }
 
@@ -44,14 +44,17 @@ const FORM = /^(.+)\/([0-9a-f]{16})\/(\d{6})(\.end)?$/;
 export const renderPart = ({ item, run, index, isLast }: Part): string =>
   `${item}/${run}/${String(index).padStart(DIGITS, '0')}${isLast ? '.end' : ''}`;
 
-/** null: it is none of ours. */
+/** Parses an object name. Returns null if the name does not follow pgswarm's layout. */
 export function parsePart(name: string): Part | null {
   const [, item, run, index, end] = FORM.exec(name) ?? [];
   if (item === undefined || run === undefined) return null;
   return { item, run, index: Number(index), isLast: end !== undefined };
 }
 
-/** Groups names by item. Of several complete runs, the one with the lowest rank becomes `whole`. */
+/**
+ * Groups object names by item. If an item has several complete uploads, the lowest rank is
+ * preferred.
+ */
 export function itemsOf(names: Iterable<string>, rank: (run: string) => number = () => 0): Items {
   const found = new Map<string, Map<string, { seen: Set<number>; last: number | null }>>();
   for (const name of names) {

@@ -1,7 +1,7 @@
 /**
- * A damaged run of an open segment may have held more WAL than the intact runs, so it prevents a
- * restore to "latest". Since the store may refuse to delete it, the uploader records an upper bound
- * for its length in the name of a marker: `replaced/<segment>-<run>-<bytes>`.
+ * A damaged upload of an open segment may have contained more WAL than the intact uploads, so it
+ * prevents a restore to "latest". Because the store may not allow deletion, the uploader records an
+ * upper bound for its length in the name of a marker: `replaced/<segment>-<run>-<bytes>`.
  */
 import { OPEN, REPLACED } from './items';
 
@@ -20,7 +20,7 @@ export function parseReplacement(marker: string): (OpenRun & { readonly bytes: n
   return { item: OPEN + segment, id, bytes: Number(bytes) };
 }
 
-/** Whether a marker proves that the first `intactBytes` of the segment include the whole run. */
+/** Whether a marker proves that the segment's first `intactBytes` cover the damaged upload. */
 export function isReplaced(run: OpenRun, intactBytes: number, items: Iterable<string>): boolean {
   for (const item of items) {
     const marker = parseReplacement(item);

@@ -1,4 +1,4 @@
-/** What the operator and the uploading server tell each other about the off-site copy. */
+/** The data that the operator and the uploading server exchange about the off-site copy. */
 import { type Lsn } from '../postgres/lsn';
 
 /** Every commit acknowledged before `at` (ISO 8601) lies at or before this WAL position. */
@@ -8,13 +8,13 @@ export interface TimedPosition {
   readonly at: string;
 }
 
-/** The parts that the last remote drill found damaged, as returned by `partId`. */
+/** The IDs of the parts that the last off-site drill found damaged. */
 export interface DrillSuspects {
   readonly id: string;
   readonly parts: readonly string[];
 }
 
-/** Sent to the uploader with every heartbeat answer. */
+/** The context that the operator sends to the uploader in every heartbeat response. */
 export interface UploadContext {
   /** Distinguishes this cluster from earlier clusters with the same name. */
   readonly clusterUid: string;
@@ -47,6 +47,6 @@ export interface StoreReport {
   /** Files and backups that only an old key decrypts; null if the secret has a single key. */
   readonly oldKeyItems: number | null;
   readonly warnings: readonly string[];
-  /** The id of the remote drill whose finding this report accounts for. */
+  /** The ID of the off-site drill whose findings the uploader has already checked. */
   readonly checkedDrill?: string | undefined;
 }

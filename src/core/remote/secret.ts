@@ -1,11 +1,11 @@
 /**
- * The secret of `spec.archive.remote`: one `name = value` in a line. Names may be written as Amazon's programs
- * write them, too, so that a credentials file can be used as it is.
+ * Parses the secret of `spec.archive.remote`, which has one `name = value` pair per line. AWS
+ * spellings of the names are also accepted, so lines from an AWS credentials file work unchanged.
  */
 import { OperatingError } from '../errors';
 
 export interface RemoteKeys {
-  /** The first one encrypts, all of them decrypt. */
+  /** New uploads are encrypted with the first key. Any of the keys can be used for decryption. */
   readonly encryption: readonly Buffer[];
   readonly accessKeyId: string | null;
   readonly secretAccessKey: string | null;
@@ -19,7 +19,7 @@ export interface RemoteKeys {
 const KEY_BYTES = 32;
 const LINE = /^\s*([A-Za-z][\w -]*?)\s*[=:]\s*(.*?)\s*$/;
 
-/** Throws what is wrong with it, without any of its values. */
+/** Throws if the secret is invalid. Error messages never include secret values. */
 export function parseRemoteSecret(text: string): RemoteKeys {
   const values = text
     .replace(/^\uFEFF/, '')

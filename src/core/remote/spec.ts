@@ -1,20 +1,20 @@
-/** Where the copy off site is, and how it is got at. */
+/** The location of the off-site copy and the credentials for accessing it. */
 
-/** Exactly one of `s3` and `volume`. */
+/** The off-site destination. Exactly one of `s3` and `volume` is set. */
 export interface RemoteSpec {
   readonly s3?: S3Place;
-  /** Docker volume on every server's node, which leads to another place. */
+  /** A Docker volume that is backed by off-site storage and exists on every server's node. */
   readonly volume?: string;
-  /** Docker secret with the keys. */
+  /** The Docker secret that contains the encryption keys and credentials. */
   readonly secret: string;
 }
 
 export interface S3Place {
   readonly bucket: string;
-  /** Absent: Amazon's own, of the region. */
+  /** Defaults to the Amazon S3 endpoint for the region. */
   readonly endpoint?: string;
   readonly region: string;
-  /** Absent: names begin with that of the cluster. */
+  /** If absent, object names start with the cluster name. */
   readonly prefix?: string;
   /** Path style if absent. */
   readonly addressing?: 'path' | 'virtual-host';

@@ -25,7 +25,7 @@ export interface OffSiteStatus {
   readonly restorableUntil?: string | null;
   /** When the last complete listing of the store started (ISO 8601). */
   readonly listedAt?: string | null;
-  /** Whether the keys after the first are still needed; null if there are none, or if unknown. */
+  /** Whether old encryption keys are still needed. Null if there are none or this is unknown. */
   readonly oldKeysNeeded?: boolean | null;
   /** Problems that do not prevent a restore of the latest state. */
   readonly warnings?: readonly string[];
@@ -34,7 +34,10 @@ export interface OffSiteStatus {
 export interface OffSiteTrouble {
   readonly reason: string;
   readonly because: string;
-  /** Evidence is missing, as it briefly is after every change of roles. A grace period applies. */
+  /**
+   * Set if the state of the copy is unknown. A grace period applies, because this is normal for a
+   * short time after every role change.
+   */
   readonly isUnknown?: true;
 }
 

@@ -7,18 +7,18 @@ import { parseSegment } from '../archive/wal-files';
 import { ABOUT, BACKUPS, entryOf, isMarker, OPEN, storedFileOf } from './items';
 import { type ListedPart, type Part } from './parts';
 
-/** Whether the first key of the secret, another of its keys, or none of them decrypts a run. */
+/** Whether an upload can be decrypted with the current key, with an old key, or not at all. */
 export type KeyState = 'current' | 'old' | 'unreadable';
 
 /** One upload of an item. */
 export interface Run {
   readonly item: string;
   readonly id: string;
-  /** Null until it has been determined. */
+  /** Null until the upload's encryption key has been identified. */
   key: KeyState | null;
   /** The number of consecutive parts from part 0. */
   parts: number;
-  /** Parts after a gap. */
+  /** The indexes of stored parts that follow a missing part. */
   scattered: Set<number> | null;
   /** The index of the final part, if it has been seen. */
   last: number | null;
@@ -52,14 +52,14 @@ export const partOf = ({ item, id, last }: Run, index: number): Part => ({
 export const partsOf = (run: Run): readonly Part[] =>
   [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => partOf(run, index));
 
-/** Null for items other than WAL files. */
+/** Returns the content hash of an uploaded WAL file, or null for any other item. */
 export const hashOf = ({ item }: Run): string | null => storedFileOf(item)?.hash ?? null;
 
-/** Runs are grouped into entries: see `entryOf`. */
+/** Indexes uploads by entry, which is the WAL file name or, for other items, the item name. */
 export class StoreIndex {
   readonly #segmentBytes: number;
   readonly #entries = new Map<string, readonly Run[]>();
-  /** Changes whenever the contents do. */
+  /** A counter that increases whenever the contents change. */
   revision = 0;
   /** Segments that are complete, readable and stored in one version only. */
   inventory: Inventory = [];
@@ -67,7 +67,7 @@ export class StoreIndex {
   readonly metadata = new Set<string>();
   /** Entries for open segments whose complete segment is not stored. */
   readonly open = new Set<string>();
-  /** Entries with runs that may no longer be needed. */
+  /** Entries with uploads that may be obsolete. */
   readonly redundant = new Set<string>();
   /** Entries that only an old key decrypts. */
   readonly oldKey = new Set<string>();

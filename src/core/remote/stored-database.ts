@@ -1,4 +1,4 @@
-/** What a store holds of one database, as seen by a restore. */
+/** Describes the backups and WAL of one database that a restore finds in the off-site store. */
 import { baseBackupsOf } from '../archive/backups';
 import { inventoryOf } from '../archive/inventory';
 import { folderOf, parseStoredFile, type StoredFile } from '../archive/stored-files';
@@ -65,7 +65,7 @@ export function* openItems(items: Items): Generator<Pick<WalItem, 'item' | 'file
   }
 }
 
-/** Oldest first: an id starts with the time of the backup. */
+/** Lists the backup IDs oldest first, which works because each ID starts with a timestamp. */
 export function backupIds(items: Items): readonly string[] {
   const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
   return [...new Set(ids)].filter(isBackupId).toSorted();

@@ -27,7 +27,7 @@ export const RESTORE_NAMES = {
 /** `restored` waits for the user's decision. The other phases are transitional. */
 export type RestorePhase = 'swapping' | 'restored' | 'going back' | 'accepting';
 
-/** `restore.json`. */
+/** The contents of `restore.json`. */
 export interface RestoreNote {
   readonly id: string;
   /** The backup ID. */
@@ -35,7 +35,7 @@ export interface RestoreNote {
   readonly target: RestoreTarget;
   /** The end of the available WAL when the restore was planned, or null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
-  /** ISO 8601. */
+  /** When the restore started, in ISO 8601. */
   readonly startedAt: string;
   readonly phase: RestorePhase;
   /** How the restore deviates from the request. Absent or null if it does not. */

@@ -30,7 +30,7 @@ export interface WalEvidence extends WalEnd {
 }
 
 export interface EvidencedArchive extends RestorableArchive {
-  /** From files that are not part of the inventory, such as unreadable ones. */
+  /** Evidence from files that are not in the inventory, such as unreadable files. */
   readonly evidence?: readonly WalEvidence[];
 }
 
@@ -109,7 +109,10 @@ function evidenceIn(archive: EvidencedArchive): readonly WalEvidence[] {
   ];
 }
 
-/** The furthest point that can be restored. An ancestor can reach closer to a fork than its child. */
+/**
+ * Returns the furthest point that can be restored. If WAL is missing near a timeline switch,
+ * recovery may get further on the parent timeline than on the target timeline.
+ */
 export function reachablePoint(
   request: RestoreRequest,
   choice: Chosen,
@@ -158,7 +161,7 @@ function mayBridgeGap(request: RestoreRequest, choice: Chosen, archive: Evidence
   return other.kind === 'chosen' && findLaterWal(request, other, bridged) === null;
 }
 
-/** How to restore to a reachable point deliberately. */
+/** Builds a hint that shows how to accept the data loss and restore to a reachable point. */
 export function lossHint(
   { lsn, timeline }: { readonly lsn: Lsn; readonly timeline: number | string },
   isExclusive = true,

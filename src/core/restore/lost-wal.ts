@@ -1,4 +1,4 @@
-/** Explains a refused restore with the segments that an archive has lost. */
+/** Describes an archive's lost and damaged segments, to explain why a restore was rejected. */
 import { describeRange, type Inventory } from '../archive/inventory';
 import { segmentEnd } from '../archive/wal-files';
 import { type WalEvidence } from './later-wal';

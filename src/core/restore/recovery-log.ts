@@ -36,10 +36,10 @@ export interface RecoveryLog {
 
 /** A log message as assembled by `LogReader`. */
 export interface RecoveryLogEntry {
-  /** `LOG`, `FATAL`, … */
+  /** The severity, such as `LOG` or `FATAL`. */
   readonly level: string;
   readonly message: string;
-  /** `backend`, `pid`, `detail`, `hint`, … */
+  /** Additional fields, such as `backend`, `pid`, `detail` and `hint`. */
   readonly fields: Readonly<Record<string, string>>;
 }
 

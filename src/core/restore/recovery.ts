@@ -18,7 +18,7 @@ import { describeTarget, type RestorePoint, type RestoreTarget } from './target'
 export type RecoveryEnd = 'paused' | 'promoted' | 'shut down' | 'failed';
 
 export interface RecoveryProblem {
-  /** `TargetTooEarly`, `TargetNotReached`, `WalMissing`, `WalDamaged`, … */
+  /** A stable reason code, such as `TargetTooEarly` or `WalMissing`. */
   readonly reason: string;
   /** Describes the problem and its remedy. */
   readonly message: string;
@@ -54,7 +54,10 @@ export interface RecoverySeen {
   readonly replayed: RestoredTo;
   /** The end of the archived WAL, which may have gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
-  /** As in `ReplayRange`. */
+  /**
+   * The end of the WAL in the final open segment, or null if replay does not end in an open
+   * segment.
+   */
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
   readonly histories?: Histories;

@@ -16,14 +16,14 @@ export interface RestoreWish {
   /** The backup ID, or null to choose automatically. */
   readonly backup: string | null;
   readonly by: string;
-  /** ISO 8601. */
+  /** When the restore was requested, in ISO 8601. */
   readonly at: string;
 }
 
 /** `accepted` means that promotion has started and the restore can no longer be undone. */
 export type RestoreDecision = 'accept' | 'accepted' | 'undo';
 
-/** Stored in the state record. */
+/** An in-place restore in progress, as stored in the state record. */
 export interface RestoreTask {
   /** The primary when the restore started. The copy is created on its data volume. */
   readonly server: string;
@@ -44,7 +44,7 @@ export interface RestoreTask {
 /** The outcome of the last restore. */
 export interface RestoreResult {
   readonly id: string;
-  /** ISO 8601. */
+  /** When the restore ended, in ISO 8601. */
   readonly at: string;
   readonly outcome: 'refused' | 'accepted' | 'undone';
   /** A message for the user. */

@@ -53,7 +53,7 @@ export interface ThrowawaySettings {
   readonly isKept: boolean;
 }
 
-/** `postgresql.conf`. */
+/** Renders `postgresql.conf` for the temporary server. */
 export function renderThrowawaySettings(settings: ThrowawaySettings): string {
   const { socketDirectory, port, restoreCommand, target, minimums, parameters } = settings;
   const { isOpen, isKept } = settings;

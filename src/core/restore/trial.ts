@@ -22,7 +22,7 @@ export interface TrialRequest {
   /** For drills: restore from the off-site copy, as if all local archives were lost. */
   readonly isRemote?: true;
   readonly by: string;
-  /** ISO 8601. */
+  /** When the request was made, in ISO 8601. */
   readonly at: string;
 }
 
@@ -41,14 +41,14 @@ export interface TrialOrder {
   readonly isRemote?: true;
 }
 
-/** Stored in the state record. */
+/** A pending or running drill or preview, as stored in the state record. */
 export interface TrialTask {
   readonly request: TrialRequest;
   /** Null until the task starts. */
   readonly begun: {
     readonly server: string;
     readonly order: TrialOrder;
-    /** ISO 8601. */
+    /** When the task started, in ISO 8601. */
     readonly at: string;
   } | null;
 }
@@ -73,7 +73,7 @@ export interface TrialOutcome {
   readonly durations: RestoreDurations;
   /** Null if the data is recoverable. */
   readonly problem: RecoveryProblem | null;
-  /** A remote drill can succeed despite damage, for example by using an older backup. */
+  /** An off-site drill can succeed despite damage, for example by using an older backup. */
   readonly damage?: DamageReport;
 }
 
@@ -92,7 +92,7 @@ export interface TrialResult extends TrialOutcome {
   readonly server: string;
   /** Set if the source was the off-site copy. */
   readonly isRemote?: true;
-  /** ISO 8601. */
+  /** When the result was recorded, in ISO 8601. */
   readonly at: string;
 }
 
@@ -107,7 +107,7 @@ export const TEST_TARGET: RestoreTarget = {
 /** A preview expires this long after it becomes ready. */
 export const PREVIEW_KEPT_MS = 2 * 3_600_000;
 
-/** `a restore test`, `a preview of 2026-11-21T17:14:59Z`. */
+/** Returns a phrase such as `a restore drill` or `a preview of 2026-11-21T17:14:59Z`. */
 export function describeTrial({
   kind,
   target,

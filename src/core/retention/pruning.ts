@@ -34,7 +34,8 @@ export function backupVerdicts(
 ): readonly BackupVerdict[] {
   const verdicts = judgeAll(archive, inUse, occasion);
   if (!archive.backups.some(isCorrupt)) return verdicts;
-  // A corrupt copy displaces no other backup, but stays for as long as it is worth repairing.
+  // A corrupt copy does not count toward the retention rules, but is kept if they would retain it
+  // after repair.
   const repaired = judgeAll({ ...archive, backups: asRepaired(archive.backups) }, inUse, occasion);
   return verdicts.map((each, index) =>
     each.verdict === 'delete' && repaired[index]?.verdict === 'keep'

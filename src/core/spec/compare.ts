@@ -3,9 +3,9 @@ import { type Spec } from './spec';
 
 export interface Difference {
   readonly path: string;
-  /** null: the value was absent. */
+  /** The old value, or null if the field was absent. */
   readonly from: string | null;
-  /** null: the value was removed. */
+  /** The new value, or null if the field was removed. */
   readonly to: string | null;
 }
 

@@ -67,7 +67,7 @@ const START_OF_COPY_MS = 2000;
 const MEGABYTE = 1024 * 1024;
 const GIGABYTE = 1024 * MEGABYTE;
 const DAY_MS = 86_400_000;
-/** The default of `initdb`. */
+/** The default WAL segment size of `initdb`. */
 const SEGMENT_BYTES = 16 * MEGABYTE;
 
 /** `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. */

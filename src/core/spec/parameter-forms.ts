@@ -13,7 +13,7 @@ export interface ParameterForm {
   readonly versions: readonly number[];
   /** Absent if the type is unknown. */
   readonly type?: 'bool' | 'integer' | 'real' | 'string' | 'enum';
-  /** `kB`, `8kB`, `ms`, … */
+  /** The parameter's implicit unit, such as `kB`, `8kB` or `ms`. */
   readonly unit?: string;
   readonly min?: number;
   readonly max?: number;

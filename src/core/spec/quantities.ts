@@ -24,7 +24,7 @@ const SIZE_UNITS = [
 type Units = readonly (readonly [name: string, factor: number])[];
 
 interface Quantity {
-  /** `a duration`, `a size`. */
+  /** The name of the quantity in error messages, such as `duration`. */
   readonly noun: string;
   readonly units: Units;
   readonly hint: string;

@@ -153,7 +153,7 @@ export interface DatabaseSpec {
 export interface PublicationSpec {
   readonly name: string;
   readonly database: string;
-  /** `SCHEMA.TABLE` (`tableIn`). */
+  /** Table names in the form `SCHEMA.TABLE`. */
   readonly tables: readonly string[];
   readonly schemas: readonly string[];
   readonly publish: readonly ('insert' | 'update' | 'delete' | 'truncate')[];
@@ -192,9 +192,9 @@ export interface EndpointSpec {
 
 /** A window for image updates that opens on a cron schedule and lasts `forMs`. */
 export interface ImageWindow {
-  /** Five fields, as in a crontab. */
+  /** A five-field cron expression. */
   readonly schedule: string;
-  /** IANA name. */
+  /** The IANA time zone of the schedule. */
   readonly timeZone: string;
   readonly forMs: number;
 }
@@ -218,7 +218,7 @@ export interface BackupSpec {
 export interface DrillSpec {
   /** A five-field cron expression, or null to run only on request. */
   readonly schedule: string | null;
-  /** IANA name. */
+  /** The IANA time zone of the schedule. */
   readonly timeZone: string;
   /** A query that must return true on the restored data. */
   readonly query: string | null;
@@ -238,9 +238,9 @@ export interface RetentionSpec {
 
 export interface ScheduleSpec {
   readonly name: string;
-  /** Five fields, as in a crontab. */
+  /** A five-field cron expression. */
   readonly schedule: string;
-  /** IANA name. */
+  /** The IANA time zone of the schedule. */
   readonly timeZone: string;
   readonly method: 'base' | 'dump' | 'snapshot';
   readonly incremental: boolean;
@@ -316,7 +316,7 @@ export interface SpecRecord {
   /** The document as the user wrote it, parsed. */
   readonly document: unknown;
   readonly source: SpecSource;
-  /** ISO 8601. */
+  /** When the spec was applied, in ISO 8601. */
   readonly appliedAt: string;
   /**
    * Digests of previously applied versions of the watched file, newest last. They prevent a new
