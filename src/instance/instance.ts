@@ -48,7 +48,10 @@ const ARCHIVE_MOVING: readonly string[] = [
   'behindMs',
 ];
 
-/** These fields change constantly and no change of role depends on them, so they wait for a heartbeat. */
+/**
+ * These fields change constantly and do not affect role changes, so they are sent with the next
+ * regular heartbeat.
+ */
 const isRoutine = (field: string): boolean =>
   field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
 
@@ -244,10 +247,10 @@ export class Instance {
   }
 
   /**
-   * Waits for all promises to expire, then observes PostgreSQL again. No new promise is granted
-   * during a roll call, so the answer reflects the state after the old primary stopped being able
-   * to rely on this server. A standby that must detach from its upstream observes and answers only
-   * after that action.
+   * Answers a failover roll call. Waits until all promises to the old primary have expired, then
+   * observes PostgreSQL again. No new promises are granted during a roll call, so the old primary
+   * can no longer rely on this server when it answers. A standby that must detach from its upstream
+   * answers only after detaching.
    */
   async #answerRollCall(rollCall: string | null): Promise<void> {
     const isAsked = (): boolean => this.#state.values.assignment?.rollCall === rollCall;

@@ -17,7 +17,7 @@ import { type SupervisedWorker, type Supervisor } from './workers/supervisor';
 const DAY_MS = 24 * 60 * 60_000;
 /** Renew when a third of the validity period remains. */
 const RENEW_AFTER_MS = (CERTIFICATE_DAYS * DAY_MS * 2) / 3;
-/** Node's timers cannot wait for months. */
+/** Expiry is checked daily, because Node's timers do not support delays of several months. */
 const LOOK_EVERY_MS = DAY_MS;
 
 export class ServerCertificate {

@@ -77,7 +77,7 @@ export class ArchiveStore {
   compression: Compression;
   readonly #options: ArchiveStoreOptions;
   #catalogue = new Catalogue();
-  /** Null if the directories must be rescanned before the next operation. */
+  /** The current or completed directory scan. Null forces a rescan before the next operation. */
   #opening: Promise<void> | null = null;
   #wasOpened = false;
   /** Folders whose directory entries are known to be durable. */
@@ -154,7 +154,9 @@ export class ArchiveStore {
     return await this.#catalogue.folders(join(this.directory, WAL));
   }
 
-  /** Includes files that are only in the catalogue or only on disk. */
+  /**
+   * Lists the files in a folder, including those that exist only in the catalogue or only on disk.
+   */
   async filesIn(folder: string): Promise<LocatedFile[]> {
     const files = await this.#catalogue.filesIn(join(this.directory, WAL), folder);
     return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
@@ -181,7 +183,7 @@ export class ArchiveStore {
     return await stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(null));
   }
 
-  /** Changes whenever the set of files changes. */
+  /** A token that changes whenever the set of archived files changes. */
   get revision(): string {
     return `${this.#readings}.${this.#catalogue.changes}`;
   }
@@ -312,7 +314,10 @@ export class ArchiveStore {
     return true;
   }
 
-  /** The user may have moved a file away, as the `ArchiveConflict` message advises. */
+  /**
+   * Drops catalogue entries whose files no longer exist. The user may have moved a file to resolve
+   * an `ArchiveConflict`.
+   */
   async #stillThere(known: readonly StoredFile[]): Promise<readonly StoredFile[]> {
     const found: StoredFile[] = [];
     for (const stored of known) {

@@ -78,7 +78,7 @@ export type ArchiveContentsHere = Omit<EvidencedArchive, 'backups'>;
 
 /** Read access to the archived files, for components that copy them. */
 export interface StoredWal extends Database {
-  /** Changes whenever the set of files changes. */
+  /** A token that changes whenever the set of archived files changes. */
   readonly revision: string;
   readonly files: () => Iterable<{ readonly stored: StoredFile; readonly path: string }>;
   readonly locate: ArchiveStore['locate'];
@@ -108,7 +108,10 @@ const ARCHIVED_POLL_MS = 50;
 /** Timeout for archiving at shutdown. Docker kills the container after its stop grace period. */
 const FINISH_MAX_MS = 2000;
 const BRING_MAX_MS = 60_000;
-/** Short, because a standby follows the new primary moments after the old one has stopped. */
+/**
+ * Maximum time for which archived WAL is withheld during a switchover. The limit is short because a
+ * standby follows the new primary moments after the old primary stops.
+ */
 const STREAM_ALONE_MAX_MS = 3000;
 
 /** Reasons for not serving archived WAL to PostgreSQL. */
@@ -182,7 +185,8 @@ export class Archive implements WalBeside {
         run: async () => await this.#parts?.following.follow(walEnd()),
       }),
     ];
-    // Not woken by `prepare`, which would exceed its rate limit while PostgreSQL is starting.
+    // The scrubber is not in `#workers`, because being woken by `prepare` would make it exceed its
+    // rate limit while PostgreSQL is starting.
     const isDue = (): boolean => !this.isPaused && !this.isQuiet && !this.#isStopping;
     supervisor.start({
       name: 'archive-scrub',
@@ -250,7 +254,7 @@ export class Archive implements WalBeside {
     this.#streamsAlone = setTimeout(end, STREAM_ALONE_MAX_MS).unref();
   }
 
-  /** Reverts `streamAlone` after the primary has changed. */
+  /** Resumes serving archived WAL after a switchover. */
   streamAsEver(): void {
     if (this.#streamsAlone === null) return;
     clearTimeout(this.#streamsAlone);
@@ -313,7 +317,7 @@ export class Archive implements WalBeside {
     return this.#parts?.database ?? null;
   }
 
-  /** Affects only files that are archived later. */
+  /** Sets the compression method for new files. Existing files are not recompressed. */
   set compression(compression: Compression) {
     this.#compression = compression;
     if (this.#parts !== null) this.#parts.store.compression = compression;
@@ -370,7 +374,8 @@ export class Archive implements WalBeside {
     try {
       await promote();
     } finally {
-      // The other reasons no longer apply either, and `pg_rewind` may need archived WAL later.
+      // Clear all reasons for withholding WAL: none applies to a primary, and `pg_rewind` may need
+      // archived WAL later.
       this.#withheld.clear();
       this.withhold(false);
     }
@@ -640,7 +645,10 @@ export class Archive implements WalBeside {
     return await recoveryWindow(parts.store, contents, this.#histories.all);
   }
 
-  /** Cached until the set of files changes, because there may be 200,000 segments. */
+  /**
+   * Returns the segment inventory. It is cached until the set of files changes, because an archive
+   * may contain 200,000 segments.
+   */
   #inventory(parts: Parts): Inventory {
     const { revision } = parts.store;
     if (this.#known?.revision !== revision) {

@@ -38,7 +38,10 @@ export interface ArchivingFailure {
   readonly sinceMs: number;
 }
 
-/** `preparing` may take as long as a CHECKPOINT. During `changing`, no server accepts writes. */
+/**
+ * The stage of a role change. `preparing` may last as long as a CHECKPOINT. During `changing`, no
+ * server accepts writes.
+ */
 export type ChangeStage = 'preparing' | 'changing';
 
 export interface LastArchived {
@@ -58,7 +61,10 @@ export interface ArchiverState {
   readonly bytesPerSecond: number | null;
 }
 
-/** One file is synced while the other is read, hashed and compressed. */
+/**
+ * Two files are archived concurrently, so that one can be synced while the other is read, hashed
+ * and compressed.
+ */
 const AT_ONCE = 2;
 /** Maximum number of files archived ahead of their requests. */
 const AHEAD_MAX = 16;

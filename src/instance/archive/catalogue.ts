@@ -33,7 +33,7 @@ export class Catalogue {
     return catalogue;
   }
 
-  /** Incremented on every modification. */
+  /** A counter that is incremented whenever the index changes. */
   get changes(): number {
     return this.#changes;
   }

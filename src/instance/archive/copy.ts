@@ -6,7 +6,10 @@ import { createHash } from 'node:crypto';
 import { type FileHandle } from 'node:fs/promises';
 import { FilterProcess, isRefusal, type Filter } from './filters';
 
-/** Large enough to amortize the call overhead, small enough not to block the event loop. */
+/**
+ * The chunk size is large enough to amortize call overhead, but small enough not to block the event
+ * loop.
+ */
 const CHUNK_BYTES = 1024 * 1024;
 /** Size of the buffer pool, enough for peak concurrency. Additional buffers are freed. */
 const SPARES_MAX = 4;
@@ -20,7 +23,7 @@ export interface Digest {
 export interface Copying {
   readonly from: FileHandle;
   readonly to: FileHandle;
-  /** Null copies the content unchanged. */
+  /** The command to pipe the content through, or null to copy it unchanged. */
   readonly filter: Filter | null;
 }
 

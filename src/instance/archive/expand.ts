@@ -10,7 +10,7 @@ export interface Expansion {
   /** The file in its stored form, in the local archive or downloaded from a peer. */
   readonly path: string;
   readonly stored: StoredFile;
-  /** Created atomically once the file is complete. */
+  /** The output path. The file appears atomically once it is complete. */
   readonly destination: string;
   readonly segmentBytes: number;
 }

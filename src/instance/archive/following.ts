@@ -78,7 +78,7 @@ export class Following {
     this.#seen = { ...end, at: new Date(Date.now() - OBSERVED_AGO_MS).toISOString() };
   }
 
-  /** Call before starting PostgreSQL. */
+  /** Forces a full copy of the open segment. Must be called before PostgreSQL starts. */
   beginAnew(): void {
     this.#segment.beginAnew();
   }

@@ -62,7 +62,7 @@ export class KnownHistories {
     return this.#joined.all;
   }
 
-  /** Call when the database system changes. */
+  /** Clears the cached histories. Must be called when the database system changes. */
   forget(): void {
     this.#own = {};
     this.#readOf = null;

@@ -1,4 +1,4 @@
-/** Files that an archive once had, and that were found damaged or deleted and not yet replaced. */
+/** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
 import { readdir } from 'node:fs/promises';
 import { ifMissing } from '../../adapters/files/missing';
 import { inventoryOf, type Inventory } from '../../core/archive/inventory';
@@ -25,7 +25,7 @@ export class Losses {
 
   add(file: WalFile, cause: Cause): void {
     const name = renderWalFile(file);
-    // A concurrent reader sees a quarantined file as deleted.
+    // Do not overwrite the cause `damaged`: a concurrent reader sees a quarantined file as deleted.
     if (this.#causes.get(name) !== 'damaged') this.#causes.set(name, cause);
   }
 

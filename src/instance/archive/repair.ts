@@ -34,12 +34,13 @@ const FREE_BYTES_MIN = 256 * 1024 ** 2;
 export class Repair {
   readonly #options: RepairOptions;
   /**
-   * Files missing in the previous pass. If they are still missing, they were not merely in transit.
+   * The files that were missing in the previous pass. A segment is fetched only if it is missing in
+   * two consecutive passes, because this server may be about to archive it.
    */
   #lacked: ReadonlySet<string> = new Set();
   /**
-   * Retention floors, below which no segment is fetched. While unknown (null), none is fetched at
-   * all.
+   * The oldest segment to retain on each timeline. Older segments are not fetched. Until retention
+   * provides these limits, no segments are fetched.
    */
   #floors: readonly WalVerdict[] | null = null;
 

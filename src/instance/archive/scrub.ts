@@ -10,20 +10,20 @@ import { ifMissing } from '../../adapters/files/missing';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type ArchiveStore, type LocatedFile } from './archive-store';
 
-/** The manual derives its detection times from these limits. */
+/** The detection times stated in the manual depend on these intervals and limits. */
 export const SCRUB_EVERY_MS = 10_000;
 const STAT_PASS_EVERY_MS = 30_000;
 const CHECKSUM_PASS_EVERY_MS = 24 * 3_600_000;
-/** A run finishes the folder in which it reaches this limit. */
+/** Soft limit on stat calls per run. A run always finishes its current folder. */
 const STATS_PER_RUN = 1000;
 const SUSPECTS_PER_RUN = 4;
 const QUEUE_MAX = 1000;
 const NEW_FILES_MAX = 16;
 
 export interface ScrubRun {
-  /** On a monotonic clock. */
+  /** The current time on a monotonic clock. */
   readonly nowMs: number;
-  /** Called before every file. */
+  /** Called before each file is checked. Returning false ends the run. */
   readonly mayContinue: () => boolean;
 }
 
@@ -40,7 +40,10 @@ export class Scrub {
   readonly #seen = new Map<string, Fingerprints>();
   readonly #modified = new Map<string, LocatedFile>();
   readonly #unreadable = new Map<string, { file: LocatedFile; error: unknown }>();
-  /** These files may have been modified before their attributes were first recorded. */
+  /**
+   * Newly discovered files. They are verified because they may have been modified before their
+   * attributes were first recorded.
+   */
   readonly #new: LocatedFile[] = [];
   #statPass = { dueAtMs: 0, folders: [] as string[] };
   readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as LocatedFile[] };
@@ -78,7 +81,7 @@ export class Scrub {
     }
   }
 
-  /** Returns false if it was interrupted. */
+  /** Records the attributes of each file in a folder. Returns false if the run was interrupted. */
   async #statFolder(folder: string, files: LocatedFile[], run: ScrubRun): Promise<boolean> {
     const before = this.#seen.get(folder);
     const paths = Uint32Array.from(files, ({ path }) => crc32(path));
@@ -128,7 +131,8 @@ export class Scrub {
     if (pass.files.length + pass.folders.length === 0 && nowMs >= pass.dueAtMs) {
       const folders = [...this.#seen.keys()].concat(this.#statPass.folders);
       pass.folders = [...new Set(folders)].toSorted();
-      // The position is not stored, so a fixed start would let restarts starve the last folders.
+      // Start the first pass at a random folder. Progress is not persisted, so frequent restarts
+      // would otherwise leave some folders unchecked.
       const start = pass.dueAtMs === 0 ? randomInt(pass.folders.length + 1) : 0;
       pass.folders.push(...pass.folders.splice(0, start));
       pass.dueAtMs = nowMs + CHECKSUM_PASS_EVERY_MS;

@@ -49,7 +49,7 @@ const STATUS: Readonly<Record<WalVerb, Readonly<Record<WalAnswer['kind'], number
 
 const QUESTION = /^(\S+) (\S+) (\/.+)$/;
 const VERBS = Object.keys(STATUS) as WalVerb[];
-/** Longer than the longest path. */
+/** Maximum request length, which exceeds the longest possible path. */
 const LINE_MAX = 8192;
 
 /** Listens on a socket that only the current OS user can access. */

@@ -59,7 +59,10 @@ interface UnderWay {
 /** Reports list only the newest backups. Older ones remain on the volume. */
 const SHOWN_MAX = 50;
 const INTERVAL_MS = 15_000;
-/** Deleting one large backup or syncing one large file reports no progress. */
+/**
+ * The stall timeout is long because no progress is reported while a large backup is deleted or a
+ * large file is synced.
+ */
 const STALL_AFTER_MS = 5 * 60_000;
 
 export class Backups {
@@ -71,7 +74,7 @@ export class Backups {
   } | null = null;
   #underWay: UnderWay | null = null;
   #work: BackupWork | null = null;
-  /** Oldest first. */
+  /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
   #others: readonly string[] = [];
   /** Listings can overlap. These sequence numbers keep an older one from replacing a newer one. */
@@ -139,7 +142,10 @@ export class Backups {
 
   // ── for readers of a backup ──────────────────────────────────────────────────────────────
 
-  /** Reports a failure that damage could explain. The checksums decide, in the background. */
+  /**
+   * Schedules a background checksum verification after a failure that may have been caused by a
+   * damaged backup.
+   */
   suspect(id: string): void {
     this.#open()
       .then(({ integrity }) => integrity.suspect(id))
@@ -347,7 +353,7 @@ export class Backups {
     return listing;
   }
 
-  /** Throws before `use`. */
+  /** Returns the backup catalogue. Throws if `use` has not selected a database system yet. */
   async catalogue(): Promise<BackupCatalogue> {
     return (await this.#open()).catalogue;
   }

@@ -53,7 +53,7 @@ export interface BrokenBackup {
 }
 
 export interface Listing {
-  /** Sorted by ID, which is chronological. */
+  /** The valid backups, sorted by ID and therefore chronologically. */
   readonly backups: readonly CataloguedBackup[];
   readonly broken: readonly BrokenBackup[];
 }
@@ -65,7 +65,7 @@ export interface StoredBackup {
 
 /** Protects backups from removal until it is released. */
 export interface Lease {
-  /** Oldest first, starting with the full backup. */
+  /** The leased backups, oldest first, starting with the full backup. */
   readonly chain: readonly StoredBackup[];
   readonly release: () => void;
 }
@@ -86,7 +86,10 @@ export class BackupCatalogue {
   readonly #leases = new Map<string, number>();
   readonly #removing = new Set<string>();
   readonly #working = new Set<string>();
-  /** The paths of each backup that is being served, because a copy requests thousands of files. */
+  /**
+   * Caches the file list of each backup that is being sent to a peer, because a peer requests
+   * thousands of files per backup.
+   */
   readonly #served = new Map<
     string,
     { paths: ReadonlyMap<string, ListedFile>; expiry: NodeJS.Timeout }
@@ -299,7 +302,7 @@ export class BackupCatalogue {
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
-  /** The entry of a file in `listOf`, or null if it has none. */
+  /** Looks up a path in the backup's file list. Returns null if the path is not listed. */
   async entryOf(id: string, path: string): Promise<ListedFile | null> {
     let served = this.#served.get(id);
     if (served === undefined) {

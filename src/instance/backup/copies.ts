@@ -29,9 +29,12 @@ import { requireRoom } from './disk-space';
 
 /** Requests to a peer. Both methods throw if it does not respond. */
 export interface BackupPeers {
-  /** The peer's `BackupCopies.files`. Only the entries of the metadata files are required. */
+  /**
+   * Requests a backup's file list from the peer. Only the entries for the metadata files are
+   * required.
+   */
   listFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown>;
-  /** The peer's `BackupCopies.open`. */
+  /** Opens a download stream for one file of the peer's backup. */
   openFile(peer: string, id: string, path: string, signal: AbortSignal): Promise<Readable>;
 }
 
@@ -48,7 +51,10 @@ export interface PullOptions {
   readonly onProgress?: () => void;
 }
 
-/** Retries cover broken connections. A file that fails this often is considered damaged. */
+/**
+ * Maximum download attempts per file. Retries recover from broken connections; a file that fails
+ * every attempt is considered damaged.
+ */
 const ATTEMPTS_MAX = 3;
 const READ_BYTES_MAX = 1024 * 1024;
 

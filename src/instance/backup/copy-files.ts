@@ -26,7 +26,8 @@ export interface CopyOptions {
 }
 
 /**
- * Copied last: it determines where replay can resume, so it must not be older than any other file.
+ * The control file is copied last. It determines where replay can resume, so it must not be older
+ * than any other file.
  */
 const CONTROL = 'global/pg_control';
 /** Symlinks in this directory are followed, and become real directories in the copy. */

@@ -2,14 +2,14 @@
 import { statfs } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
 
-/** Four segments, reserved for the WAL archive. */
+/** Disk space reserved for WAL archiving, equal to four segments. */
 const RESERVE_BYTES = 64 * 1024 ** 2;
 const MEGABYTE = 1024 ** 2;
 
 export interface RoomWanted {
-  /** Start of the error message, e.g. `taking backup 20261121T180000Z of pg2`. */
+  /** Start of the error message, e.g. `could not take backup 20261121T180000Z of pg2`. */
   readonly what: string;
-  /** For example, `the archive volume of pg2`. */
+  /** The volume's name in the error message, e.g. `the archive volume of pg2`. */
   readonly where: string;
   readonly bytes: number;
   readonly advice: string;

@@ -21,7 +21,10 @@ export class BackupIntegrity {
   readonly #onChange: () => Promise<unknown>;
   readonly #suspects = new Set<string>();
   readonly #damagedAtMs = new Map<string, number>();
-  /** When retention first tried to delete each backup. Earlier checks do not justify the deletion. */
+  /**
+   * When retention first tried to delete each backup. Its replacement must pass verification after
+   * this time.
+   */
   #expiredAtMs = new Map<string, number>();
 
   constructor(catalogue: BackupCatalogue, log: Log, onChange: () => Promise<unknown>) {
@@ -55,7 +58,10 @@ export class BackupIntegrity {
     if (errors.length > 0) throw errors[0];
   }
 
-  /** Checks one copy that must be intact before `expired` is deleted. False if none is left. */
+  /**
+   * Verifies the next backup that must be intact before the `expired` backups can be deleted.
+   * Returns false if all such backups have been verified.
+   */
   async checkNextSuccessor(expired: readonly string[], run: WorkerRun): Promise<boolean> {
     const nowMs = performance.now();
     this.#expiredAtMs = new Map(expired.map((id) => [id, this.#expiredAtMs.get(id) ?? nowMs]));
@@ -131,7 +137,10 @@ export class BackupIntegrity {
     await rm(this.#marker(id), { force: true });
   }
 
-  /** The volume may be full or read-only. The state is also kept in memory. */
+  /**
+   * A failed write is only logged, because the volume may be full or read-only and the status is
+   * also kept in memory.
+   */
   #warn(id: string, error: unknown): void {
     this.#log.warn('Could not save the verification status of a backup', {
       id,

@@ -23,7 +23,10 @@ export interface PeerBackupsOptions {
 interface Offer {
   readonly peer: string;
   readonly backup: BackupSummary;
-  /** Counted before each copy starts, so that a stalled attempt is included. */
+  /**
+   * The number of copy attempts. It is incremented before each attempt, so that stalled attempts
+   * are counted.
+   */
   attempts: number;
 }
 
@@ -33,7 +36,7 @@ export class PeerBackups {
   readonly copies: BackupCopies;
   readonly #catalogue: BackupCatalogue;
   readonly #options: PeerBackupsOptions;
-  /** By peer, oldest backup first. */
+  /** The backups available from each peer, oldest first. */
   readonly #offers = new Map<string, readonly Offer[]>();
 
   constructor(catalogue: BackupCatalogue, options: PeerBackupsOptions) {

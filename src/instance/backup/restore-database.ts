@@ -30,11 +30,11 @@ export interface RestoreOptions extends ProgramOptions {
   readonly database: string;
   /** Whether to create the database. False if it already exists, like `template1`. */
   readonly isMade: boolean;
-  /** False restores only the schema. */
+  /** Whether to restore table data. If false, only the schema is restored. */
   readonly withRows: boolean;
 }
 
-/** One statement may change the privileges of every table. */
+/** The timeout is long because a single statement may change the privileges of every table. */
 const TIMEOUT_MS = 10 * 60_000;
 const DEPENDENT_OBJECTS_STILL_EXIST = '2BP01';
 const PASSWORD_BYTES = 24;
@@ -110,8 +110,9 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
 }
 
 /**
- * Schemas that no owner may use are opened last. Only the constraints of their own tables then run
- * with access to them, as they do for any role that inserts into those tables.
+ * Loads table data with the owners' privileges. Access to schemas that no owner may use is granted
+ * last, so that only the constraints of tables in those schemas run with that access, as they would
+ * for any role that inserts into them.
  */
 async function writeAsOwners(
   connection: LocalConnection,

@@ -5,7 +5,10 @@
  */
 import { ROWS_ROLE } from '../../core/names';
 
-/** Grants what the owners have revoked from themselves, and could grant themselves again. */
+/**
+ * Grants the loading role any privileges that owners have revoked from themselves. This is safe
+ * because an owner can always regain them.
+ */
 export const GRANT_OWNER_PRIVILEGES = `
 do $$
 declare

@@ -21,7 +21,7 @@ export interface UnpackOptions {
   readonly isThrowaway?: boolean;
 }
 
-/** Oldest first, starting with the full backup. */
+/** A full backup followed by its incremental backups, oldest first. */
 export type Chain = readonly StoredBackup[];
 
 const UNFINISHED = '.part';

@@ -21,8 +21,8 @@ import { killProcessesIn, processesIn } from '../../adapters/postgres/processes'
 
 const NS_PER_MS = 1_000_000;
 /**
- * The manager is considered hung after this many silent turns. A freeze of both processes counts as
- * only one turn.
+ * The instance manager is considered hung after this many polls without a response. Polls are
+ * counted instead of elapsed time, so that a freeze of both processes counts only once.
  */
 const HUNG_TURNS = 10;
 const HUNG_TURN_MS = 100;

@@ -94,7 +94,10 @@ export class LeaseKeeper {
     return this.#contract === null ? null : Math.max(0, this.#deadlineMs - elapsedMs());
   }
 
-  /** Call whenever `postgres.mayWrite` changes. */
+  /**
+   * Re-evaluates the lease deadline and timers. Must be called whenever `postgres.mayWrite`
+   * changes.
+   */
   refresh(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;

@@ -35,8 +35,8 @@ export function asPrimary(
       return [...sync(facts, task.sync), { kind: 'promote' }];
     case 'primary':
       return [
-        // This comes first, because a commit must not rely on a standby that subscribers are ahead
-        // of.
+        // Update the slots that logical subscribers wait for first. A standby must not become
+        // synchronous while subscribers can be ahead of it.
         ...awaited(facts, task),
         ...sync(facts, task.sync),
         ...readiness(facts, task.isAboutToStop),

@@ -21,7 +21,7 @@ export interface Permission {
 }
 
 export interface LocalFacts extends Permission {
-  /** null until the first assignment of this boot. */
+  /** The assigned task, or null if no assignment has been received since startup. */
   readonly task: Task | null;
   readonly term: number | null;
   readonly volume: VolumeReport;

@@ -65,7 +65,7 @@ function foreignUpstream({ systemIdentifier }: VolumeTag, upstream: Upstream): P
   return { reason: 'UpstreamForeign', message };
 }
 
-/** Most urgent first. */
+/** Returns the pending actions in order of priority. */
 function actionsWanted(facts: LocalFacts): readonly Action[] {
   const { task, volume } = facts;
   if (facts.isUnreadable) {

@@ -40,7 +40,10 @@ export class DeclaredWatch implements Worker {
   readonly name = 'declared-objects';
   readonly intervalMs = NEW_EVERY_MS;
   readonly maxBackoffMs = 5000;
-  /** Creating a database or an extension reports no progress. */
+  /**
+   * The stall timeout is long because no progress is reported while a database or extension is
+   * created.
+   */
   readonly stallAfterMs = 10 * 60_000;
   readonly #options: DeclaredWatchOptions;
   #dueAtMs = 0;

@@ -72,7 +72,10 @@ const READING = {
   otherwise: 'ControlDataUnreadable',
 };
 const SHUT_DOWN_POLL_MS = 5;
-/** Longer than any role change, so that the fallback to DNS lookups never starts during one. */
+/**
+ * How long streaming must fail before the upstream is resolved by name again. This exceeds the
+ * duration of any role change.
+ */
 const OUT_OF_REACH_MS = 15_000;
 
 export class LocalPostgres {

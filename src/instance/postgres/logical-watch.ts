@@ -26,7 +26,10 @@ const NEW_EVERY_MS = 500;
 const LOOK_EVERY_MS = 10_000;
 /** Delay before rechecking after a pass that made changes. */
 const LOOK_AGAIN_MS = 1_000;
-/** A change of primary, on either side, interrupts a subscription for less than this. */
+/**
+ * Subscription errors are reported only after this delay, which exceeds the interruption caused by
+ * a change of primary on either side.
+ */
 const LASTING_MS = 15_000;
 
 export interface LogicalWatchOptions {
@@ -45,7 +48,10 @@ export class LogicalWatch implements Worker {
   readonly name = 'logical-replication';
   readonly intervalMs = NEW_EVERY_MS;
   readonly maxBackoffMs = LOOK_EVERY_MS;
-  /** Copying the definitions of a publisher's tables reports no progress. */
+  /**
+   * The stall timeout is long because no progress is reported while table definitions are copied
+   * from a publisher.
+   */
   readonly stallAfterMs = 10 * 60_000;
   readonly #options: LogicalWatchOptions;
   #dueAtMs = 0;

@@ -196,8 +196,8 @@ export class Observer {
   #heardBy(running: RunningReport): Pick<StandbyReport, 'receivedLsn' | 'upstreamLsn'> | null {
     if (running.state !== 'standby') return null;
     const { receivedLsn, replayedLsn, upstreamLsn } = running;
-    // Keep the value, because without a stream PostgreSQL only intermittently shows that it has
-    // read all WAL.
+    // Remember the received LSN. While a standby is not streaming, PostgreSQL indicates only
+    // intermittently that it has read all local WAL.
     if (receivedLsn !== null || this.#receivedLsn !== null) {
       this.#receivedLsn = furthestLsn([this.#receivedLsn, receivedLsn, replayedLsn]);
     }

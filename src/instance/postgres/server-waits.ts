@@ -8,7 +8,7 @@ import { OperatingError } from '../../core/errors';
 const POLL_MS = 2;
 /** Longer than `POLL_MS`, because each query takes CPU time from the promotion. */
 const PROMOTED_POLL_MS = 8;
-/** A promotion first replays all received WAL. */
+/** The timeout is long because a promotion first replays all received WAL. */
 const PROMOTE_MAX_MS = 60_000;
 export const QUERY_MAX_MS = 5000;
 const SETTING_MAX_MS = 2000;

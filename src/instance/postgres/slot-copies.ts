@@ -12,7 +12,10 @@ import { LocalConnection, type LocalAddress } from '../../adapters/postgres/loca
 import { type RareFacts, type RunningReport } from '../../adapters/postgres/observe';
 import { IS_STANDBY, LOG_SNAPSHOT } from '../../adapters/postgres/sql';
 
-/** Longer than synchronization takes under a heavy write load. */
+/**
+ * How long to keep triggering slot synchronization. This exceeds the time it takes under a heavy
+ * write load.
+ */
 const HURRY_MS = 60_000;
 const TIMEOUT_MS = 3000;
 

@@ -26,7 +26,10 @@ export function isStreamFailure({ level, message, fields }: LogEntry): boolean {
 export const isStreamEnd = ({ message, fields }: LogEntry): boolean =>
   fields['backend'] === 'walreceiver' && message.startsWith('replication terminated by primary');
 
-/** A change of role interrupts the stream for less than this. */
+/**
+ * Streaming failures are reported only after this delay, which exceeds the interruption caused by a
+ * role change.
+ */
 const LASTING_MS = 3000;
 /**
  * A series of failures ends after this quiet period. One attempt can take the whole connect
@@ -53,7 +56,8 @@ interface Failures {
 
 export class StreamFailures {
   /**
-   * Tracked separately, because other failures may occur between two errors for the same segment.
+   * Errors about removed WAL are tracked separately, because other failures may occur between two
+   * errors for the same segment.
    */
   #removed: Failures | null = null;
   #others: Failures | null = null;

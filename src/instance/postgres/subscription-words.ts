@@ -5,7 +5,9 @@
  */
 import { type LogEntry } from '../../adapters/postgres/log-line';
 
-/** Several times the pause between two attempts (`wal_retrieve_retry_interval`, 5 s). */
+/**
+ * How long an error is remembered. This spans several retries (`wal_retrieve_retry_interval`, 5 s).
+ */
 const KEPT_MS = 20_000;
 const PROCESSES_MAX = 100;
 const WORKER = /^logical replication /;

@@ -26,7 +26,7 @@ const CATCH_UP_MAX_MS = 100;
 const CATCH_UP_POLL_MS = 5;
 const WAKE_EVERY_MS = 20;
 const STAY_AWAKE_EVERY_MS = 100;
-/** Limited, because the summarizer's PID could eventually be reused. */
+/** The summarizer is signalled only for this long, because its PID could eventually be reused. */
 const STAY_AWAKE_MAX_MS = 10_000;
 
 export class Summaries implements Worker {

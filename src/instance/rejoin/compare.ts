@@ -38,7 +38,7 @@ export interface OwnWal extends Lineage, Pick<WalSource, 'walDirectory'> {
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
 
-/** Runs the comparison and stores the result for `nextRung`. */
+/** Runs the comparison and stores the result, which determines the rejoin method. */
 export async function compare(
   performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, suspicion }: Extract<Action, { kind: 'compare' }>,
@@ -188,8 +188,8 @@ function refuseAhead({ control }: OwnWal, { lsn }: UpstreamSeen, { server }: Ups
 }
 
 /**
- * A missing history file has the same symptom, so do not discard what may be the last copy of the
- * data.
+ * Builds the error for unrelated timelines. The server is not recloned automatically, because a
+ * missing history file has the same symptom and this may be the last copy of the data.
  */
 function unrelated({ server }: Upstream): OperatingError {
   const message =

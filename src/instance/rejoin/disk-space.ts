@@ -7,7 +7,7 @@ import { OperatingError } from '../../core/errors';
 export interface RoomWanted {
   /** Stable error code, e.g. `NoRoomToRewind`. */
   readonly reason: string;
-  /** Start of the error message, e.g. `rewinding to pg2`. */
+  /** Start of the error message, e.g. `could not rewind to follow pg2`. */
   readonly what: string;
   readonly bytes: number;
   readonly advice: string;

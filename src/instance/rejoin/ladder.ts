@@ -1,5 +1,5 @@
 /**
- * Pure functions that choose the cheapest safe method (rung) for a server to rejoin as a standby.
+ * Pure functions that choose the cheapest safe method for a server to rejoin as a standby.
  *
  * The first method that applies and has not already failed is chosen. The reasons for rejecting
  * cheaper methods are logged and shown to the user. A reclone always applies, because the old copy
@@ -27,7 +27,7 @@ export interface Rejoin {
   readonly standing: Standing | null;
   /** The error that kept PostgreSQL from following the upstream, or null if there was none. */
   readonly suspicion: string | null;
-  /** Whether a comparison has already failed to explain one such error. */
+  /** Whether an earlier comparison found no divergence even though replication had failed. */
   readonly isAcquitted: boolean;
   /** The error of each method that has failed. */
   readonly failed: Readonly<Partial<Record<RungName, string>>>;
@@ -48,7 +48,9 @@ export interface LadderFacts {
   readonly failed: Rejoin['failed'];
 }
 
-/** Cheapest first. `obstacle` returns the reason why a method does not apply. */
+/**
+ * The rejoin methods, cheapest first. `obstacle` returns the reason why a method does not apply.
+ */
 const LADDER: readonly {
   readonly name: RungName;
   readonly obstacle: (facts: LadderFacts) => string | null;
@@ -84,7 +86,10 @@ export const beforeStart = (known: Rejoin): Rejoin => ({
 export const isOfNote = ({ standing, suspicion, isAcquitted, failed }: Rejoin): boolean =>
   standing !== null || suspicion !== null || isAcquitted || Object.keys(failed).length > 0;
 
-/** After two failures that no comparison explains, a plain start is not tried a third time. */
+/**
+ * Records a comparison result. If replication has failed twice although no divergence was found, a
+ * plain start is not attempted again.
+ */
 export function afterComparison(before: Rejoin, standing: Standing): Rejoin {
   const { suspicion } = before;
   if (suspicion === null || standing.kind !== 'aligned') return { ...before, standing };

@@ -1,9 +1,15 @@
-/** The evidence with which an old primary corrects an unknown data loss to zero. */
+/**
+ * Records that a former primary lost no commits, so that the operator can change an unknown data
+ * loss to zero.
+ */
 import { type PostgresReport } from '../../core/protocol';
 import { type Using } from '../performer';
 import { markLossless, readMarks, type VolumeMarks } from '../volume/volume';
 
-/** The term of which the data directory still has all the WAL that it wrote as primary, if any. */
+/**
+ * Returns the server's last term as primary if the data directory still contains all WAL written in
+ * that term, otherwise null.
+ */
 export function verifiableTerm(postgres: PostgresReport, marks: VolumeMarks): number | null {
   const wasPrimary = postgres.state === 'stopped' && !postgres.standbySignal;
   return wasPrimary && !marks.isHalfRewound && marks.restored === null ? marks.primaryTerm : null;

@@ -43,7 +43,10 @@ export async function strayBefore(
   return page === null ? null : await strayOn(page, lsn, own, followed);
 }
 
-/** Like `strayBefore`, given the page as it was when it was replayed. */
+/**
+ * Compares a saved copy of a replayed WAL page with the upstream, and returns the first LSN that
+ * differs.
+ */
 export async function strayOn(
   page: WalPart,
   lsn: Lsn,
@@ -77,8 +80,8 @@ export async function clearTail(
   if (page === null) return null;
   const startLsn = positionOf(page, wal);
   const theirs = await sameOf(page, own, followed);
-  // A page that the upstream has not reached is not a leftover. The user must resolve
-  // `AheadOfUpstream`.
+  // Do not clear a page beyond the upstream's end of WAL. That case is reported as
+  // `AheadOfUpstream` for the user to resolve.
   if (theirs === null || compareLsn(theirs.endLsn, startLsn) <= 0) return null;
   const parting = partingOf({ startLsn, bytes: page.bytes }, theirs);
   if (parting === null) return null;

@@ -21,7 +21,7 @@ export interface BackupUploadOptions {
 export class BackupUpload {
   readonly #options: BackupUploadOptions;
   readonly #writer: ItemWriter;
-  /** By backup id, the most recent failure last. */
+  /** Upload errors by backup ID, with the most recent failure last. */
   readonly #failures = new Map<string, OperatingError>();
   readonly #attemptedAtMs = new Map<string, number>();
 
@@ -30,7 +30,7 @@ export class BackupUpload {
     this.#writer = new ItemWriter(options.location);
   }
 
-  /** Newest first. */
+  /** The IDs of local backups that are not in the off-site store, newest first. */
   get missing(): readonly string[] {
     const { location, localIds } = this.#options;
     const stored = new Set(location.backups.map(({ id }) => id));
@@ -48,7 +48,8 @@ export class BackupUpload {
   async run(work: TransferRun): Promise<void> {
     await this.#forgetRepaired();
     const failed = [...this.#failures.keys()];
-    // Backups that failed go last, in case they hang. A damaged one waits for its repair.
+    // Retry failed backups last, in case they hang again. Skip damaged backups until they are
+    // repaired.
     const due = this.missing
       .filter((id) => !this.#isDamaged(id))
       .toSorted((a, b) => failed.indexOf(a) - failed.indexOf(b));

@@ -1,6 +1,7 @@
 /**
- * Finds damaged objects during one listing. A wrong size or a drill's finding is confirmed by a
- * download, so that a faulty listing or transfer never causes an intact run to be deleted.
+ * Detects damaged objects while the store is listed. An object with a wrong size, or one reported
+ * by a restore drill, is downloaded to confirm the damage, so that a faulty listing or transfer
+ * never causes an intact upload to be deleted.
  */
 import { hasWrongSize, partId } from '../../core/remote/damage';
 import { type ListedPart, type Part } from '../../core/remote/parts';
@@ -18,7 +19,10 @@ export class DamageCheck {
     this.#reported = newDrill === undefined ? null : new Set(newDrill.parts);
   }
 
-  /** `previous` is the part's run according to the previous listing. */
+  /**
+   * Queues a part for verification if it may be damaged. `previous` is the state of its upload in
+   * the previous listing.
+   */
   consider(part: ListedPart, previous: Run | undefined): void {
     if (previous?.damagedPart === part.index) {
       (this.#reported === null ? this.#known : this.#suspects).push(part);

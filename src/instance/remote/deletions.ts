@@ -1,4 +1,7 @@
-/** Deletes runs. A store that refuses deletions is a supported configuration, not a failure. */
+/**
+ * Deletes obsolete uploads from the off-site store. A store that denies deletions is a supported
+ * configuration, not a failure.
+ */
 import { messageOf } from '../../core/errors';
 import { type Obsolete } from '../../core/remote/obsolete';
 import { hasCode } from './failures';

@@ -17,11 +17,14 @@ interface Upload {
   readonly verified: Set<number>;
 }
 
-/** Each worker has its own writer, so that a run never combines different sources. */
+/**
+ * Each worker has its own uploader, so that a single upload never mixes data from different
+ * sources.
+ */
 export class ItemWriter {
   readonly #location: Location;
   readonly #interrupted = new Map<string, Upload>();
-  /** Runs that may contain damaged parts and must never be completed. */
+  /** IDs of uploads that may contain damaged parts and must never be completed. */
   readonly #rejected = new Set<string>();
 
   constructor(location: Location) {
@@ -56,7 +59,10 @@ export class ItemWriter {
     if (errors.length > 0) throw errors[0];
   }
 
-  /** Only backups are identical on every server, so only their runs are taken over. */
+  /**
+   * Returns the ID of an incomplete upload to resume, or a new ID. Only backup uploads are resumed
+   * across servers, because only backups are byte-identical on every server.
+   */
   #runFor(item: string): string {
     const { index, remote } = this.#location;
     const [longest] = (item.startsWith(BACKUPS) ? index.runs(item) : [])

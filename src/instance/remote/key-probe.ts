@@ -1,6 +1,6 @@
 /**
- * Determines the key of runs whose id does not name a key in the secret. These were written by
- * 0.2.0, or with a key that has since been removed.
+ * Determines the encryption key of uploads whose ID does not identify a configured key. Such
+ * uploads were written by version 0.2.0, or with a key that has since been removed.
  */
 import { isMarker, OPEN } from '../../core/remote/items';
 import { type Part } from '../../core/remote/parts';
@@ -16,7 +16,10 @@ import { forEachPaced } from './pacing';
 
 type Probe = (part: Part) => Promise<KeyState>;
 
-/** Sixteen WAL folders of one timeline, or 64 GB of WAL, share this many characters of a name. */
+/**
+ * Segments are grouped by a name prefix of this length. A group covers sixteen WAL folders (64 GB)
+ * of one timeline.
+ */
 const GROUP_NAME_LENGTH = 15;
 
 export async function probeKeys(index: StoreIndex, probe: Probe, work: WorkerRun): Promise<void> {
@@ -58,7 +61,10 @@ async function bisect(runs: readonly Run[], probe: Probe): Promise<void> {
   }
 }
 
-/** Version 0.2.0 resumed a run after a key change, so its two ends can use different keys. */
+/**
+ * Version 0.2.0 could resume an upload after a key change, so the first and last parts may use
+ * different keys.
+ */
 async function keyOf(run: Run, probe: Probe): Promise<KeyState> {
   const first = await probe(partOf(run, 0));
   if (run.parts === 1 || first === 'unreadable') return first;

@@ -1,4 +1,7 @@
-/** One database's location in the store, with an index that follows every listing, write and deletion. */
+/**
+ * The location of one database system in the off-site store. Its index is updated on every listing,
+ * write and deletion.
+ */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -27,7 +30,7 @@ import { requireChecksum } from './wal-checksum';
 
 export interface LocationOptions {
   readonly remote: Remote;
-  /** `<cluster>/<system identifier>` */
+  /** The object name prefix, `<cluster>/<system identifier>`. */
   readonly base: string;
   readonly segmentBytes: number;
   readonly spoolDirectory: string;
@@ -36,11 +39,11 @@ export interface LocationOptions {
 }
 
 export interface Listing {
-  /** On the monotonic clock. */
+  /** When the listing started, on the monotonic clock. */
   readonly startedAtMs: number;
   readonly durationMs: number;
   readonly objects: number;
-  /** The id of the remote drill whose finding has been checked. */
+  /** The ID of the last off-site restore drill whose damage report has been verified. */
   readonly checkedDrill: string | undefined;
 }
 
@@ -53,7 +56,10 @@ export class Location {
   readonly #descriptions = new Map<string, CataloguedBackup>();
   #index: StoreIndex;
   #listing: Listing | null = null;
-  /** Changes made during a listing, which may or may not include them. */
+  /**
+   * Changes made while a listing is in progress. They are reapplied afterwards, because the listing
+   * may have missed them.
+   */
   #journal: ((index: StoreIndex) => void)[] | null = null;
 
   constructor({ remote, base, segmentBytes, spoolDirectory, throttle }: LocationOptions) {
@@ -65,7 +71,7 @@ export class Location {
     this.#index = new StoreIndex(segmentBytes);
   }
 
-  /** Replaced by every listing. */
+  /** The current index. Each listing replaces it with a new object. */
   get index(): StoreIndex {
     return this.#index;
   }
@@ -143,7 +149,8 @@ export class Location {
 
   /** Yields the consecutive parts of a run. A run that fails to decrypt is marked unreadable. */
   async *read(run: Run, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
-    // Fixed in advance: a concurrent deletion must cause an error, not a truncated result.
+    // Read the part count once, so that a concurrent deletion causes an error instead of a
+    // truncated result.
     const { parts } = run;
     let at = 0;
     try {

@@ -1,4 +1,4 @@
-/** Marks damaged runs of the open segment as replaced. See core/remote/replacements.ts. */
+/** Marks damaged uploads of the open segment as replaced. See core/remote/replacements.ts. */
 import { type WalEnd } from '../../core/archive/behind';
 import { parseSegment } from '../../core/archive/wal-files';
 import { lsnBytes } from '../../core/postgres/lsn';
@@ -11,7 +11,10 @@ import { type OpenUpload } from './open-upload';
 export class OpenRepair {
   readonly #location: Location;
   readonly #open: OpenUpload;
-  /** By run id, the primary's position after the damage was found. The replacement must reach it. */
+  /**
+   * The LSN that a replacement must reach, by ID of the damaged upload. This is the primary's
+   * position after the damage was found.
+   */
   readonly #targets = new Map<string, WalEnd>();
 
   constructor(location: Location, open: OpenUpload) {

@@ -44,7 +44,7 @@ export class OpenUpload {
     this.#location = location;
   }
 
-  /** The run to which this server appends. */
+  /** The upload to which this server is appending. */
   get own(): Run | undefined {
     const current = this.#current;
     return current === null ? undefined : this.#location.index.find(current.item, current.id);
@@ -54,7 +54,7 @@ export class OpenUpload {
     return this.#unconfirmed?.sinceMs ?? null;
   }
 
-  /** Zero if the length is unknown. */
+  /** Returns the number of WAL bytes in an upload, or zero if that is unknown. */
   bytesOf({ id, parts, key }: Run): number {
     return key === 'unreadable' ? 0 : (this.#ends.get(id)?.offsets[parts - 1] ?? 0);
   }

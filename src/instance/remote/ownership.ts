@@ -41,7 +41,7 @@ export interface HistoryCheck {
 /** `unknown`: the WAL has expired locally, or its copy in the store cannot be decrypted. */
 type Comparison = 'same' | 'different' | 'unknown';
 
-/** Throws unless this cluster may continue the contents of the location. */
+/** Throws unless the WAL in the store belongs to this cluster's history. */
 export async function requireSameHistory(check: HistoryCheck): Promise<void> {
   const { location, archive, end } = check;
   const { index, segmentBytes } = location;
@@ -56,7 +56,8 @@ export async function requireSameHistory(check: HistoryCheck): Promise<void> {
   if (comparison === 'different' && newest !== undefined) {
     throw conflict(location, `segment ${nameOfSegment(newest, segmentBytes)} differs`);
   }
-  // Version 0.2.0 wrote no marker. Its copies are continued unless there is evidence of a conflict.
+  // Version 0.2.0 wrote no ownership marker, so a location without a marker is accepted unless
+  // there is evidence of a conflict.
   if (comparison === 'unknown' && !isOriginal && index.idsIn(OWNER).length > 0) {
     throw conflict(
       location,
@@ -108,7 +109,8 @@ async function compare(
   const { number } = segment;
   if (number > segmentAt(end.lsn, segmentBytes)) return 'different';
   const name = nameOfSegment(segment, segmentBytes);
-  // After a timeline switch within this segment, the new timeline's file has the common beginning.
+  // If the timeline switched within this segment, the new timeline's file contains the WAL that
+  // precedes the switch.
   const { timeline } =
     segmentsOnWay(lineage, segmentBytes).find(({ to }) => number <= to) ?? segment;
   const own = await readSegment(nameOfSegment({ timeline, number }, segmentBytes));

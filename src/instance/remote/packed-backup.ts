@@ -1,4 +1,6 @@
-/** A backup as one stream of bytes, which are the same whoever packs it. */
+/**
+ * Packs a backup into a deterministic tar stream, so that every server produces identical bytes.
+ */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, open } from 'node:fs/promises';
@@ -13,7 +15,7 @@ import { type OpenedFile } from '../backup/copies';
 
 type Open = (path: string) => Promise<OpenedFile | null>;
 
-/** Breaks off when a file is not what it was when the backup was taken. */
+/** Yields the tar stream. Throws if a file no longer matches its recorded size or checksum. */
 export async function* packed(list: StoredList, open: Open): AsyncGenerator<Buffer> {
   const tar = pack();
   const filling = fill(tar, sortedList(list), open).then(
@@ -24,7 +26,7 @@ export async function* packed(list: StoredList, open: Open): AsyncGenerator<Buff
   await filling;
 }
 
-/** Into a directory that is made for it. */
+/** Extracts a tar stream into `directory`, creating the directory if necessary. */
 export async function unpack(chunks: AsyncIterable<Buffer>, directory: string): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const tar = extract();
@@ -60,7 +62,7 @@ const sortedList = ({ directories, files }: StoredList): StoredList => ({
     .toSorted((a, b) => byName(a.path, b.path)),
 });
 
-/** Without a time or an owner, which differ from copy to copy. */
+/** Timestamps and ownership are fixed, because they differ between copies of the same backup. */
 const PLAIN = { mtime: new Date(0), uid: 0, gid: 0 };
 
 async function fill(tar: Pack, { directories, files }: StoredList, open: Open): Promise<void> {
@@ -78,7 +80,7 @@ async function add(tar: Pack, file: ListedFile, opened: OpenedFile | null): Prom
     opened?.stream.destroy();
     throw changed(file);
   }
-  // The plain header has no room for more than 8 GB.
+  // A PAX header is required, because the standard tar header limits the file size to 8 GB.
   const pax = { size: String(file.bytes) };
   const header = { ...PLAIN, name: file.path, size: file.bytes, mode: 0o600, pax };
   const hash = createHash('sha256');
@@ -92,7 +94,7 @@ async function add(tar: Pack, file: ListedFile, opened: OpenedFile | null): Prom
       entry.end();
     };
     write().catch(reject);
-    // Whoever reads breaks off, perhaps: then the backup must not stay in use.
+    // Always close the file, so that the backup's lease is released even if the consumer aborts.
   }).finally(() => opened.stream.destroy());
   if (hash.digest('hex') !== file.sha256) throw changed(file);
 }

@@ -32,9 +32,11 @@ export interface UploadOrder {
 }
 
 const POLL_MS = 1000;
-/** Some stores charge for every request. */
+/**
+ * The open segment is uploaded at most this often, because some stores charge for every request.
+ */
 const OPEN_EVERY_MS = 5000;
-/** Longer than a single request to the store can take. */
+/** The stall timeout exceeds the longest possible request to the store. */
 const STALL_AFTER_MS = 5 * 60_000;
 
 export class RemoteCopies {
@@ -79,7 +81,7 @@ export class RemoteCopies {
     }
   }
 
-  /** Called with every heartbeat answer. */
+  /** Applies the upload assignment from each heartbeat response. */
   follow({ spec, context, guidance, postgres }: UploadOrder): void {
     const { clusterUid = null, primary = null, drill } = context ?? {};
     const end = primary ?? walEndOf(postgres);

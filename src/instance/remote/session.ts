@@ -50,7 +50,7 @@ export interface SessionOptions {
   readonly log: Log;
 }
 
-/** The state of the cluster according to the last heartbeat answer. */
+/** The state of the cluster according to the last heartbeat response. */
 export interface ClusterFacts {
   /** Null if the operator is older than 0.3.0. */
   readonly clusterUid: string | null;
@@ -59,7 +59,7 @@ export interface ClusterFacts {
   /** The end of the primary's WAL, or of this server's if that is unknown. */
   readonly end: WalEnd | null;
   readonly guidance: Guidance;
-  /** On the monotonic clock. */
+  /** When the response was received, on the monotonic clock. */
   readonly receivedAtMs: number;
 }
 
@@ -67,7 +67,10 @@ export interface ClusterFacts {
 const OBJECTS_PER_INTERVAL = 50_000;
 const INTERVALS_MAX = 12;
 const LISTING_GRACE_MS = 60_000;
-/** A server that has lost contact with the operator may have been replaced as the uploader. */
+/**
+ * Deletions are allowed only for this long after an operator response, because another server may
+ * have become the uploader since.
+ */
 const DELETION_PERMIT_MS = 10_000;
 
 export class Session {
@@ -147,7 +150,10 @@ export class Session {
     for (const transfer of Object.values(this.transfers)) transfer.cancel();
   }
 
-  /** Also restores a marker that has disappeared from the store. */
+  /**
+   * Verifies that the location belongs to this cluster, and writes the ownership marker if it is
+   * missing.
+   */
   async claim(work: WorkerRun): Promise<void> {
     const { location } = this;
     const { clusterUid, end } = this.#facts;
@@ -251,7 +257,10 @@ export class Session {
     };
   }
 
-  /** Cached, because every heartbeat needs it. Null while the cluster's timeline is unknown. */
+  /**
+   * Returns the restorable WAL range, which is cached because every heartbeat needs it. Null while
+   * the cluster's timeline is unknown.
+   */
   #coverage(): Coverage | null {
     if (this.#timeline === null) return null;
     const { index, listing } = this.location;
@@ -285,7 +294,10 @@ export class Session {
     await this.#cleanup.remove(unusedMarkers(this.location.index), work);
   }
 
-  /** Runs once after each listing, so that it decides on what the store really contains. */
+  /**
+   * Applies retention once after each listing, so that decisions are based on the store's actual
+   * contents.
+   */
   async #retain(work: TransferRun): Promise<void> {
     const { location } = this;
     const { listing } = location;

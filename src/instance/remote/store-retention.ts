@@ -26,7 +26,9 @@ export interface RetentionPass {
   readonly work: TransferRun;
 }
 
-/** Whatever the local archive still has is kept, because it would only be uploaded again. */
+/**
+ * Files that are still in the local archive are not deleted, because they would be uploaded again.
+ */
 export async function applyRetention(pass: RetentionPass): Promise<void> {
   const retention = new Retention({ wal: walOf(pass), signal: pass.work.signal, log: pass.log });
   retention.guide(pass.guidance);

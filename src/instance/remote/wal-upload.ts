@@ -34,7 +34,7 @@ interface LocalFile {
 }
 
 const PASS_MS = 5000;
-/** Scanning a large archive may take at most one part in this many of the elapsed time. */
+/** Limits scanning of a large archive to 1/20 of the elapsed time. */
 const SCAN_SHARE = 20;
 
 export class WalUpload {
@@ -52,7 +52,7 @@ export class WalUpload {
     this.#writer = new ItemWriter(options.location);
   }
 
-  /** Null before the first scan. */
+  /** The number of files waiting to be uploaded, or null before the first scan. */
   get waiting(): number | null {
     return this.#scan === null ? null : this.#urgent.length + this.#backlog.length;
   }

@@ -10,10 +10,13 @@ import { DATABASES, HAS_AMCHECK, TABLES } from './recovery-sql';
 export interface QueryCheck {
   readonly name: string;
   readonly database: string;
-  /** Not the superuser, because the query may call functions written by any user. */
+  /**
+   * The role that runs the query. It is not the superuser, because the query may call functions
+   * written by any user.
+   */
   readonly role: string;
   readonly query: string;
-  /** As `psql --no-align --tuples-only` prints it. */
+  /** The expected output, in the format of `psql --no-align --tuples-only`. */
   readonly expect: string;
 }
 
@@ -170,7 +173,7 @@ async function run(
   return await runClient(name, [...where, ...programArguments], { binDirectory, ...options });
 }
 
-/** Manual: "Keyword/Value Connection Strings". */
+/** Quotes a connection string value (PostgreSQL manual: "Keyword/Value Connection Strings"). */
 const quoted = (value: string): string =>
   `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
 

@@ -1,4 +1,4 @@
-/** Each download holds one part in memory. */
+/** Concurrency is limited because each download holds one part in memory. */
 const CONCURRENCY = 8;
 
 /**

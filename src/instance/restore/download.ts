@@ -16,7 +16,10 @@ import { partsOf, writeAtomically, type StoreReader } from './store-reader';
 
 export interface DownloadOptions {
   readonly signal: AbortSignal;
-  /** Called after each download, with counts of parts that include earlier attempts. */
+  /**
+   * Called after each download with the number of completed and total parts, including parts from
+   * earlier attempts.
+   */
   readonly onProgress: (done: number, total: number) => void;
 }
 
@@ -28,7 +31,7 @@ export const startedBackups = async ({ folder }: StoreReader): Promise<readonly 
   ...(await namesIn(join(folder, 'parts'))),
 ];
 
-/** Removes the other entries of a folder, and returns the names that remain. */
+/** Removes the entries for which `isWanted` returns false, and returns the remaining names. */
 export async function keepOnly(
   folder: string,
   isWanted: (name: string) => boolean,
@@ -79,7 +82,10 @@ export async function download(
   });
 }
 
-/** Also removes segments that were downloaded for a different target. */
+/**
+ * Returns the segments that still need downloading, and removes those downloaded for a different
+ * recovery target.
+ */
 async function missingSegments(folder: string, wanted: readonly string[]): Promise<string[]> {
   const missing = new Set(wanted);
   for (const group of await namesIn(join(folder, 'wal'))) {

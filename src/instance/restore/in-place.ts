@@ -26,7 +26,7 @@ import { toTheEnd } from '../../core/restore/target';
 import { RESTORE_FILE } from '../../core/postgres/settings';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
-/** The longest valid sequence has eight steps. */
+/** Guards against an endless loop. The longest valid sequence has eight steps. */
 const STEPS_MAX = 20;
 
 /** Returns null if no restore is in progress and no data is set aside. */

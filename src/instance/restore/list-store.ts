@@ -17,7 +17,10 @@ export async function listStore(
   return storeListing(location.cluster, readers, shouldVerify);
 }
 
-/** Decrypts everything that the restore needs, or a sample that reveals a missing old or new key. */
+/**
+ * Checks that the objects needed for a restore can be decrypted. Without `shouldVerify`, reads only
+ * a sample, which is enough to detect a missing encryption key.
+ */
 async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> {
   const probed = new Set<string>();
   const read = async (item: string): Promise<void> => {

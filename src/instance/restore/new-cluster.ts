@@ -84,7 +84,8 @@ export function restoring(
       const { secretsDirectory, remoteVolume: volume } = environment;
       const remote = await openRemote({ spec, secretsDirectory, volume });
       const { end, damaged } = await fetchArchive(order, { ...options, remote, directory, log });
-      // The download omits backups, so `current` could resolve to a different timeline there.
+      // Pin the timeline. Only some backups were downloaded, so `current` could resolve differently
+      // in the downloaded archive.
       const target = { ...order.target, timeline: end.timeline };
       await restoreDirectory({ ...order, target }, { ...common, source: directory }).catch(
         (error: unknown) => {

@@ -42,7 +42,7 @@ export interface RestorePlan {
   readonly wal: RecoveryWal;
   /** The end of the available WAL. There may be earlier gaps, which recovery treats as the end. */
   readonly walEndsAtLsn: Lsn | null;
-  /** As in `ReplayRange`. */
+  /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
   readonly openEndLsn: Lsn | null;
   /** How far replay can get from the first backup. */
   readonly reachableLsn: Lsn;

@@ -23,12 +23,12 @@ export interface DrillOptions extends ThrowawayOptions {
 }
 
 export interface DrillReport {
-  /** ISO 8601. */
+  /** The start time in ISO 8601 format. */
   readonly startedAt: string;
   readonly backup: string;
   /** Human-readable description of the recovery target. */
   readonly target: string;
-  /** null when nothing was recovered. */
+  /** The position that recovery reached, or null if recovery did not run. */
   readonly restoredTo: RestoredTo | null;
   /** Size of the data directory before replay. */
   readonly bytes: number;

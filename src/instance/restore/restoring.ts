@@ -59,7 +59,8 @@ export class Restoring implements Worker {
   #prospect: RestoreProspect | null = null;
   #progress: RestoreProgress | null = null;
   /**
-   * A target's position never changes, so it is searched for only once, while a primary is running.
+   * Caches the plan. A recovery target's position never changes, so the WAL is searched only once,
+   * while the primary is still running.
    */
   #found: { readonly id: string; readonly plan: RestorePlan } | null = null;
 
@@ -115,7 +116,10 @@ export class Restoring implements Worker {
     }
   }
 
-  /** Adds the damaged copy, which the planner ignores, to a refusal. */
+  /**
+   * Mentions any damaged backup in a planning error, because the planner skips damaged backups
+   * silently.
+   */
   async #withDamage(error: unknown): Promise<unknown> {
     if (!(error instanceof OperatingError) || error.code !== 'TargetUnreachable') return error;
     const catalogue = await this.#options.backups.catalogue();

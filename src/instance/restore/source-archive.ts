@@ -114,7 +114,8 @@ export class SourceArchive {
   async contents(): Promise<Omit<EvidencedArchive, 'backups'>> {
     const segmentBytes = SEGMENT_BYTES_DEFAULT;
     await this.#store.open();
-    // Before the histories are read, which drops corrupt ones from the store's list.
+    // Collect the evidence first, because reading the timeline histories removes corrupt files from
+    // the store's list.
     const evidence = await this.#evidence();
     await this.#readHistories();
     const segments = [...this.#store.files()].flatMap(

@@ -32,7 +32,7 @@ import { concurrently } from './concurrently';
 export interface StoreLocation {
   readonly remote: Remote;
   readonly cluster: string;
-  /** Receives one folder for each database. */
+  /** The download directory, in which one folder is created per database system. */
   readonly directory: string;
   readonly signal: AbortSignal;
 }
@@ -79,7 +79,10 @@ export class StoreReader implements StoredDatabase {
     this.folder = join(location.directory, systemIdentifier);
   }
 
-  /** Downloads the history files, and tells damaged segments from interrupted uploads. */
+  /**
+   * Downloads the timeline history files, and distinguishes damaged segments from interrupted
+   * uploads.
+   */
   async readWalMetadata(): Promise<void> {
     const histories = join(this.folder, 'wal', 'histories');
     await rm(histories, { recursive: true, force: true });
@@ -115,7 +118,8 @@ export class StoreReader implements StoredDatabase {
       } catch (error) {
         if (!isUnreadable(error)) throw error;
         problem = messageOf(error);
-        // If the content is invalid although every part decrypts, the first part represents the run.
+        // If every part decrypts but the content is invalid, report the first part as the damaged
+        // object.
         const key = `${item}/${run.run}`;
         if (hasCode(error, 'RemoteDamaged') && !this.#damaged.has(key) && item.startsWith('wal/')) {
           this.#damaged.set(key, { item, run: run.run, index: 0, isLast: run.parts === 1 });
@@ -131,7 +135,8 @@ export class StoreReader implements StoredDatabase {
     try {
       return await remote.getPart(this.#base, part, signal);
     } catch (error) {
-      // If the run names a key in the secret, an unknown key means that the header has changed.
+      // If the upload's ID identifies a configured key, an unknown-key error means that the
+      // object's header is corrupt.
       const hasKey = remote.keyOfRun(part.run) !== null;
       if (hasKey ? isUnreadable(error) : hasCode(error, 'RemoteDamaged')) {
         this.#damaged.set(`${part.item}/${part.run}`, part);
@@ -208,7 +213,7 @@ export class StoreReader implements StoredDatabase {
     }
   }
 
-  /** Every run starts at the beginning of the segment, so the longest one is used. */
+  /** Every upload of an open segment starts at offset 0, so the longest upload is used. */
   async #readOpenSegment(item: string): Promise<void> {
     let longest: Buffer = Buffer.alloc(0);
     let isIntact = false;
@@ -219,7 +224,8 @@ export class StoreReader implements StoredDatabase {
       if (content.length > longest.length) [longest, isIntact] = [content, false];
       if (content.length === longest.length && error === null) isIntact = true;
     }
-    // An intact run supersedes runs that have expired or use a retired key, but not corrupt ones.
+    // Given an intact upload, ignore errors from uploads that have expired or use a retired key.
+    // Corrupt uploads are still reported.
     const [, error] =
       [...errors]
         .filter(([id]) => !isReplaced({ item, id }, longest.length, this.items.keys()))

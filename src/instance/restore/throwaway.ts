@@ -64,18 +64,18 @@ export interface RecoveryOrder {
   readonly isKept?: boolean;
   /** The end of the archived WAL, which may contain gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
-  /** As in `ReplayRange`. */
+  /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
   readonly openEndLsn?: Lsn | null;
   /** Called after recovery, to explain why it ended early. */
   readonly inspectArchive?: () => Pick<RecoverySeen, 'histories' | 'damaged'>;
-  /** As in `RestorePlan`. */
+  /** Whether the recovery target lies after the last WAL record. See `RestorePlan`. */
   readonly isBehindAll?: boolean;
   readonly onProgress?: (progress: RecoveryProgress) => void;
 }
 
 export interface RecoveryProgress {
   readonly lsn: Lsn;
-  /** ISO 8601: end of the last transaction that was replayed. */
+  /** The completion time of the last replayed transaction, in ISO 8601 format. */
   readonly at: string | null;
   /** Average rate since replay began. */
   readonly bytesPerSecond: number;
@@ -86,20 +86,28 @@ const PORT = 5432;
 const POLL_MS = 100;
 const QUERY_MAX_MS = 10_000;
 const STOP_MAX_MS = 3000;
-/** Long, because the shutdown checkpoint must write all buffers that replay has dirtied. */
+/**
+ * The timeout is long because the shutdown checkpoint must write all buffers that replay has
+ * dirtied.
+ */
 const ORDERLY_STOP_MAX_MS = 10 * 60_000;
 /** Wait for log lines that are still in transit or are being held for their DETAIL line. */
 const LOG_SETTLES_MS = 50;
-/** Five settings can be too low, and each may have been raised more than once while the WAL was written. */
+/**
+ * Maximum number of starts. Recovery must restart whenever the WAL raises one of five limit
+ * parameters, and each may have been raised more than once.
+ */
 const STARTS_MAX = 20;
 const NOWHERE: RestoredTo = { lsn: null, at: null, timeline: null };
 /** Files that would change the startup mode or that belong to the original server. */
 const STALE_FILES: readonly string[] = ['standby.signal', 'postmaster.pid', 'postmaster.opts'];
-/** Emptied, because it is read last and would override the generated file. */
+/** This file is emptied, because it is read last and would override the generated settings. */
 const AUTO_FILE = 'postgresql.auto.conf';
 
 export class Throwaway {
-  /** For programs such as psql; `connection` is the manager's own. */
+  /**
+   * The address for client programs such as psql. The instance manager itself uses `connection`.
+   */
   readonly address: LocalAddress;
   readonly connection: LocalConnection;
   readonly #options: ThrowawayOptions;

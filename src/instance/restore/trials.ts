@@ -36,7 +36,7 @@ export interface TrialRestoresOptions extends CopyPlace {
   readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'database' | 'damaged'>;
   readonly backups: Pick<Backups, 'catalogue' | 'suspect'>;
   readonly remote: Omit<RemoteSourceOptions, 'room' | 'archive' | 'log'>;
-  /** Where a preview listens. */
+  /** The port on which a preview server listens. */
   readonly previewPort: number;
 }
 
@@ -63,7 +63,7 @@ interface Attempt {
 
 /** Interval between disk space checks, so that a growing copy cannot starve WAL archiving. */
 const ROOM_EVERY_MS = 2000;
-/** As psql prints it. */
+/** The text that psql prints for the boolean value true. */
 const TRUE = 't';
 
 export class TrialRestores {

@@ -74,8 +74,8 @@ export class WalRecords {
   }
 
   /**
-   * Returns the marks in a segment range, in WAL order. If the range has gaps, starts after the
-   * last.
+   * Returns the relevant WAL records in a segment range, in order. If the range has gaps, reading
+   * starts after the last gap.
    */
   async marks(
     way: WalWay,

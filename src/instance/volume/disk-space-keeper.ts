@@ -38,14 +38,15 @@ const NEEDED_TO_START_BYTES = 32 * 1024 * 1024;
 /** One WAL segment: with less, PostgreSQL cannot write its shutdown checkpoint. */
 const NEEDED_TO_END_BYTES = 16 * 1024 * 1024;
 /**
- * Space must be ample for this long before the reserve is written, to keep that out of a failover.
+ * The reserve file is written only after free space has been ample for this long, so that the write
+ * does not compete with a failover.
  */
 const CALM_MS = 15_000;
 
 export class DiskSpaceKeeper implements Worker {
   readonly name = 'disk-space';
   readonly intervalMs = LOOK_EVERY_MS;
-  /** A volume that is filling up cannot wait for a backoff. */
+  /** Retries do not back off, because a volume can fill up quickly. */
   readonly maxBackoffMs = LOOK_EVERY_MS;
   readonly stallAfterMs = 60_000;
   readonly #options: DiskSpaceKeeperOptions;
@@ -60,7 +61,7 @@ export class DiskSpaceKeeper implements Worker {
     this.#options = options;
   }
 
-  /** Null before the first measurement. */
+  /** Returns the latest measurement, or null if none has been taken yet. */
   report(): VolumeSpace | null {
     return this.#room;
   }

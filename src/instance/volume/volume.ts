@@ -49,7 +49,10 @@ const TAG = 'pgswarm.json';
 const REWINDING = 'rewinding';
 const STRAY = 'stray';
 const TERM = 'primary-term';
-/** A prefix within `TERM`, because version 0.1.0 refuses a volume that contains unknown files. */
+/**
+ * This flag is stored as a prefix in the `primary-term` file, because version 0.1.0 rejects a
+ * volume that contains unknown files.
+ */
 const LOSSLESS = 'lossless ';
 const DIVERGED = 'diverged';
 const SPOOL = 'spool';
@@ -101,7 +104,10 @@ export interface VolumeMarks {
   readonly strayLsn?: Lsn;
   /** The last term in which this server was primary; null if none, or after a reclone or `markLossless`. */
   readonly primaryTerm: number | null;
-  /** Its last term as primary, once the new primary is known to have all of its commits. */
+  /**
+   * This server's last term as primary, set once the new primary is known to have all commits from
+   * that term.
+   */
   readonly losslessTerm?: number;
   /** The reclone request that created the data directory, if any. */
   readonly reclonedFor?: string;
@@ -212,7 +218,10 @@ export async function notePrimaryTerm(volume: string, term: number): Promise<voi
   await writeDurably(join(volume, TERM), `${term}\n`);
 }
 
-/** Call before replacing the data: a copy says nothing about what this server committed as primary. */
+/**
+ * Must be called before the data directory is replaced, because a clone is no evidence of what this
+ * server committed as primary.
+ */
 export async function forgetPrimaryTerm(volume: string): Promise<void> {
   if ((await readLosslessTerm(volume)) === null) await remove(volume, TERM);
 }
