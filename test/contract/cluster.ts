@@ -1,4 +1,4 @@
-/** A running pair: what is in the store, and what the operator answers a command that asks for it. */
+/** Captures the stored records and status of a running two-server cluster. */
 import { join } from 'node:path';
 import { checkFile } from '../../src/cli/documents';
 import { decide } from '../../src/core/decide';

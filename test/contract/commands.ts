@@ -1,4 +1,4 @@
-/** What the command line takes, as the program that parses it says. */
+/** Extracts the supported commands, arguments and options from the CLI's parser. */
 import { Option, type Argument } from 'commander';
 import { runCli } from '../../src/cli/main';
 import { buildProgram } from '../../src/cli/program';
@@ -7,13 +7,13 @@ import { NOWHERE } from '../../src/cli/reference';
 export type Commands = Readonly<Record<string, Taking>>;
 
 interface Taking {
-  /** In order, as `<CLUSTER>`, `[SERVER]` or `[ARGS...]`. */
+  /** The arguments in order, with keys such as `<CLUSTER>`, `[SERVER]` or `[ARGS...]`. */
   readonly arguments: Readonly<Record<string, Taken>>;
-  /** As `-o, --output <FORMAT>`. */
+  /** The options, with keys such as `-o, --output <FORMAT>`. */
   readonly options: Readonly<Record<string, Taken>>;
 }
 
-/** What an argument or an option takes; nothing is said of what does not apply. */
+/** The values that an argument or option accepts. Properties that do not apply are omitted. */
 interface Taken {
   readonly choices?: readonly string[];
   readonly default?: unknown;
@@ -46,7 +46,7 @@ const takenBy = (given: Argument | Option): Taken => ({
   ...(isCollected(given) ? { mayBeRepeated: true } : {}),
 });
 
-/** What is given a second time is added to the first, or replaces it. */
+/** Whether repeated values accumulate instead of replacing the previous value. */
 function isCollected({ parseArg }: Argument | Option): boolean {
   if (parseArg === undefined) return false;
   try {
@@ -56,7 +56,7 @@ function isCollected({ parseArg }: Argument | Option): boolean {
   }
 }
 
-/** Exit codes, by what is typed after `pgswarm`. */
+/** Returns the exit codes of sample invocations, keyed by their arguments. */
 export async function exitsOffered(): Promise<Readonly<Record<string, number>>> {
   const lines = ['', 'version', '--help', 'status orders', 'nothing', 'status --nothing', 'why'];
   const codes = lines.map((line) => runCli(line === '' ? [] : line.split(' '), NOWHERE));
@@ -66,7 +66,7 @@ export async function exitsOffered(): Promise<Readonly<Record<string, number>>> 
 
 // ── comparing ────────────────────────────────────────────────────────────────────────────────
 
-/** A sentence for every line that was understood and would not be any more. */
+/** Returns a message for each previously valid invocation that is no longer accepted. */
 export const commandsRefused = (was: Commands, is: Commands): readonly string[] =>
   Object.entries(was).flatMap(([name, before]) => {
     const now = is[name];
@@ -130,7 +130,7 @@ function optionsRefused(command: string, was: Taking, is: Taking): readonly stri
 const namesOf = ({ short, long }: Option): readonly string[] =>
   [short, long].filter((name) => name !== undefined);
 
-/** In which ways it may be typed. */
+/** Lists whether the option can be used with a value, without a value, or both. */
 const formsOf = ({ required, optional }: Option): readonly string[] => [
   ...(required ? [] : ['alone']),
   ...(required || optional ? ['with a value'] : []),

@@ -1,4 +1,4 @@
-/** What the programs are told by their environment, tried on whatever reads it. */
+/** Checks the supported environment variables against the code that parses them. */
 import { createLog } from '../../src/adapters/log';
 import { findDocker } from '../../src/adapters/swarm/endpoint';
 import { messageOf } from '../../src/core/errors';
@@ -6,19 +6,19 @@ import { parseEnvironment as parseEndpoint } from '../../src/endpoint/environmen
 import { parseEnvironment as parseInstance } from '../../src/instance/environment';
 import { parseEnvironment as parseOperator } from '../../src/operator/environment';
 
-/** By program. */
+/** The environments, keyed by program. */
 export type Environments = Readonly<Record<string, Environment>>;
 
 interface Environment {
-  /** What there is beside the variable in question. */
+  /** The other variables that are set while one variable is tested. */
   readonly given: Variables;
   readonly variables: Readonly<Record<string, Variable>>;
 }
 
 interface Variable {
-  /** As good as none. */
+  /** Setting this value must be equivalent to leaving the variable unset. */
   readonly default?: string;
-  /** Each makes a difference. */
+  /** Each of these values must change the parsed result. */
   readonly takes: readonly string[];
 }
 
@@ -42,7 +42,10 @@ const READERS: Readonly<Record<string, (variables: Variables) => unknown>> = {
   log: logLevel,
 };
 
-/** A sentence for every variable that has lost its meaning; `was` begins with the names of `READERS`. */
+/**
+ * Returns a message for each variable whose meaning has changed. Each key of `was` starts with a
+ * key of `READERS`.
+ */
 export const variablesIgnored = (was: Environments): readonly string[] =>
   Object.entries(was).flatMap(([program, { given, variables }]) => {
     const read = READERS[program.replace(/ with .*/, '')]!;

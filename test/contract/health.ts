@@ -1,4 +1,4 @@
-/** An instance manager of a healthy pair, as it sees itself. */
+/** Builds the health data of an instance manager in a healthy two-server cluster. */
 import { type Task } from '../../src/core/protocol';
 import { type Health } from '../../src/instance/health-server';
 import { running } from '../support/world';

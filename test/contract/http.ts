@@ -1,4 +1,7 @@
-/** What the servers answer: each is asked on a port of its own, the operator's questions without one. */
+/**
+ * Captures HTTP responses. Each server listens on its own port, except that the operator's routes
+ * are called directly.
+ */
 import { once } from 'node:events';
 import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -19,11 +22,11 @@ import { healthOf } from './health';
 
 export interface Answered {
   readonly status: number;
-  /** Of the JSON object in its body, if there is one. */
+  /** The field names of the response body, if it is a JSON object. */
   readonly fields?: readonly string[];
 }
 
-/** By request, as `GET /healthz`. */
+/** The responses, keyed by a request such as `GET /healthz`. */
 export type Answers = Readonly<Record<string, Answered>>;
 
 const LOG = createLogger({ silent: true });
@@ -33,7 +36,7 @@ const HEALTH = ['/healthz', '/primary', '/replica', '/replica?lag=0', '/replica?
   (path) => `GET ${path}`,
 );
 
-/** By server. */
+/** Returns the responses, keyed by server. */
 export async function answersOffered(): Promise<Readonly<Record<string, Answers>>> {
   const manager = (health: Health): Promise<Server> =>
     serveHealth(0, () => health, new Exposition(), LOG);
@@ -68,7 +71,7 @@ export async function answersOffered(): Promise<Readonly<Record<string, Answers>
   };
 }
 
-/** With the token, wherever one is looked for. */
+/** Sends each request with the token in every location that a server might check. */
 async function asked(server: Server, requests: readonly string[]): Promise<Answers> {
   if (!server.listening) await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
@@ -93,7 +96,7 @@ function answered(status: number, body: string): Answered {
   return { status, fields: Object.keys(JSON.parse(body) as object).toSorted() };
 }
 
-/** What the command line and other operators ask the leader. */
+/** Calls the leading operator's routes, which the CLI and other operators use. */
 async function questioned(): Promise<Answers> {
   const routes = [
     ...cliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }),
@@ -118,7 +121,7 @@ async function questioned(): Promise<Answers> {
 
 const nothing = (): void => undefined;
 
-/** Has one cluster; whoever asks for one by the name of an error has that. */
+/** A fake operator with one cluster. Using an error kind as the cluster name throws that error. */
 const OPERATOR = {
   clusters: () => ['orders'],
   overview: () => ({ at: '', clusters: [], cluster: null }),
@@ -144,7 +147,7 @@ const KEYRING = {
 
 type Servers = Readonly<Record<string, Answers>>;
 
-/** A sentence for every request that is answered in another way. */
+/** Returns a message for each response that has changed incompatibly. */
 export const answersMissing = (was: Servers, is: Servers): readonly string[] =>
   Object.entries(was).flatMap(([server, answers]) =>
     Object.entries(answers).flatMap(([request, { status, fields = [] }]) => {

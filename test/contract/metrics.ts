@@ -1,4 +1,4 @@
-/** The metrics, as Prometheus is told of them. */
+/** Captures the metrics that are exposed to Prometheus. */
 import { type Exposition } from '../../src/adapters/metrics/exposition';
 import { clusterFamilies } from '../../src/core/metrics/cluster';
 import { type Families } from '../../src/core/metrics/family';
@@ -12,7 +12,7 @@ import { healthOf } from './health';
 export interface Metric {
   readonly type: string;
   readonly labels: readonly string[];
-  /** Upper bounds, in seconds; of histograms. */
+  /** The upper bounds of a histogram's buckets, in seconds. */
   readonly buckets?: readonly number[];
 }
 
@@ -27,7 +27,7 @@ const FAMILIES: Families = {
   ...processFamilies,
 };
 
-/** By the program that exposes them. */
+/** Returns the metrics, keyed by the program that exposes them. */
 export async function metricsOffered(): Promise<Readonly<Record<string, Metrics>>> {
   const operator = new OperatorMetrics();
   operator.show({ leadingLeftMs: () => 0, clusters: () => [], statusOf: () => null });
@@ -40,7 +40,7 @@ export async function metricsOffered(): Promise<Readonly<Record<string, Metrics>
   };
 }
 
-/** `labels` are on every metric. */
+/** The `labels` parameter lists the labels that all metrics share. */
 async function exposed(exposition: Exposition, labels: readonly string[]): Promise<Metrics> {
   const types = (await exposition.text()).matchAll(/^# TYPE (?<name>\S+) (?<type>\S+)$/gm);
   return Object.fromEntries(

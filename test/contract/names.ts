@@ -1,4 +1,4 @@
-/** Names by which programs and people find things: rules, alerts, and what there is in Docker. */
+/** Captures the public names of rules, alerts and Docker objects. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { load } from 'js-yaml';
@@ -11,14 +11,14 @@ import { spec } from '../support/world';
 import { specsRead } from './spec';
 
 export interface Names {
-  /** In events, logs, `pgswarm why` and `pgswarm plan`. */
+  /** Rule IDs appear in events, logs, `pgswarm why` and `pgswarm plan`. */
   readonly rules: readonly string[];
   readonly alerts: readonly string[];
-  /** By file in `manifests`. */
+  /** The stacks, keyed by their file name in `manifests`. */
   readonly stacks: Readonly<Record<string, Stack>>;
   /** The objects of a cluster `orders` with the servers `pg1` and `pg2`. */
   readonly cluster: ReturnType<typeof clusterNames>;
-  /** The same for each cluster file in the record. Not recorded for 0.1.0. */
+  /** The object names for each recorded cluster file. They were not recorded for 0.1.0. */
   readonly files?: Readonly<Record<string, ReturnType<typeof clusterNames>>>;
 }
 
@@ -38,13 +38,13 @@ export const namesOffered = (version: string): Names => ({
 
 interface Stack {
   readonly services: readonly string[];
-  /** By the name that they have in Docker. */
+  /** The names that the networks have in Docker. */
   readonly networks: readonly string[];
   readonly volumes: readonly string[];
   readonly secrets: readonly string[];
-  /** Published on the node. */
+  /** The ports published on the node. */
   readonly ports: readonly number[];
-  /** `${…}`: whoever deploys may set them. */
+  /** The `${…}` variables that users can set when they deploy the stack. */
   readonly variables: readonly string[];
 }
 
@@ -72,7 +72,7 @@ function stackIn(file: string): Stack {
 
 // ── a cluster ────────────────────────────────────────────────────────────────────────────────
 
-/** Of Docker API v1.41, `ServiceCreate`, what names something. */
+/** The fields of `ServiceCreate` (Docker API v1.41) that contain names. */
 interface ServiceSpec {
   readonly Name: string;
   readonly Labels: Readonly<Record<string, string>>;

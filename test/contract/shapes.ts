@@ -1,15 +1,15 @@
-/** What JSON the programs print and answer: a list of its fields, which the compiler reads from the source. */
+/** Uses the TypeScript compiler to list the JSON fields of command output and HTTP responses. */
 import { join } from 'node:path';
 import ts from 'typescript';
 
 /**
- * By field: `servers[].role` is `'primary' | 'standby' | null`. Behind the name of one that may be absent
- * is a `?`; `*` stands for any name. What a list prints for each of its items has no name before it.
+ * Maps field paths to types, such as `servers[].role` to `'primary' | 'standby' | null`. A trailing
+ * `?` marks an optional field, and `*` matches any key. Items of a top-level list have no prefix.
  */
 export type Shape = Readonly<Record<string, string>>;
 
 const SOURCE = join(__dirname, '../../src');
-/** Commands with `-o json`, and where they are. */
+/** Maps each command that supports `-o json` to its source file. */
 const COMMANDS = {
   backups: 'backup',
   doctor: 'doctor',
@@ -32,7 +32,7 @@ const OPTIONS: ts.CompilerOptions = {
   module: ts.ModuleKind.Node20,
 };
 
-/** By command, or by route. */
+/** Returns the shapes, keyed by command or route. */
 export function shapesOffered(): Readonly<Record<string, Shape>> {
   const commands = Object.entries(COMMANDS).map(
     ([name, file]) => [name, join(SOURCE, `cli/commands/${file}.ts`)] as const,
@@ -51,7 +51,7 @@ export function shapesOffered(): Readonly<Record<string, Shape>> {
   return Object.fromEntries(shapes.map(([name, types]) => [name, reader.shapeOf(types)]));
 }
 
-/** Nothing that is printed has a type of a library: none of them is read. */
+/** Skips library declarations, because the output uses no library types. */
 function ownFilesOnly(): ts.CompilerHost {
   const host = ts.createCompilerHost(OPTIONS);
   return {
@@ -85,13 +85,13 @@ class Reader {
     this.#checker = checker;
   }
 
-  /** `serialised` prints for programs. */
+  /** Finds the types that are serialized as machine-readable output. */
   printed(node: ts.Node): readonly ts.Type[] {
     const isPrinted = ts.isCallExpression(node) && node.expression.getText() === 'serialised';
     return isPrinted ? [this.#checker.getTypeAtLocation(node.arguments[0]!)] : [];
   }
 
-  /** Of a route: `{ method, path, answer }`. */
+  /** Finds the response type of a route, which is declared as `{ method, path, answer }`. */
   answered(node: ts.Node): readonly Named[] {
     if (!ts.isObjectLiteralExpression(node)) return [];
     const [method, path, answer] = ['method', 'path', 'answer'].map((name) => {
@@ -104,7 +104,7 @@ class Reader {
     return [[`${method.text} ${path.text}`, told === undefined ? [] : [told]]];
   }
 
-  /** What an instance manager says of itself. */
+  /** Finds the type of an instance manager's report. */
   reported(node: ts.Node): readonly Named[] {
     if (!ts.isInterfaceDeclaration(node) || node.name.text !== 'Health') return [];
     const report = this.#checker.getTypeAtLocation(node).getProperty('report')!;
@@ -126,7 +126,7 @@ class Reader {
     ];
   }
 
-  /** Of all types together: what one of them lacks may be absent. */
+  /** Merges the fields of all types. A field is optional if any type lacks it. */
   #fieldsOf(types: readonly ts.Type[], prefix: string): readonly Field[] {
     const objects = types.filter((type) => this.#kindOf(type) === 'object');
     const values = objects.flatMap((type) => type.getStringIndexType() ?? []);
@@ -162,7 +162,7 @@ class Reader {
 
 // ── comparing ────────────────────────────────────────────────────────────────────────────────
 
-/** A sentence for every field that a program could read and cannot any more as it did. */
+/** Returns a message for each field that was removed or changed incompatibly. */
 export const fieldsMissing = (what: string, was: Shape, is: Shape): readonly string[] =>
   Object.entries(was).flatMap(([field, kinds]) => {
     const name = field.replace('?', '');
@@ -177,7 +177,7 @@ export const fieldsMissing = (what: string, was: Shape, is: Shape): readonly str
     ];
   });
 
-/** More words are an addition; a word that never comes any more, or a number instead of it, is none. */
+/** Adding an enumerated value is compatible. Removing a value or changing the type is not. */
 function strangeKinds(was: readonly string[], is: readonly string[]): string | null {
   const isWord = (kind: string): boolean => kind.startsWith("'");
   const plain = (kinds: readonly string[]): readonly string[] =>

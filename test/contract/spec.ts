@@ -1,4 +1,4 @@
-/** What a cluster file may say, field by field, as the schema has it. */
+/** Extracts the supported fields of a cluster file from the schema. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkFile } from '../../src/cli/documents';
@@ -6,7 +6,7 @@ import { formatFindings } from '../../src/core/spec/findings';
 import { type Spec } from '../../src/core/spec/spec';
 import { recordFolder } from './recorded';
 
-/** `spec.servers[].port`; `*` stands for any name. */
+/** The fields, keyed by a path such as `spec.servers[].port`. `*` matches any key. */
 export type Fields = Readonly<Record<string, Field>>;
 
 export interface Field {
@@ -14,9 +14,9 @@ export interface Field {
   readonly isRequired?: true;
   readonly default?: unknown;
   readonly values?: readonly unknown[];
-  /** What its text looks like: the schema's `x-form` and `pattern`. */
+  /** The string format, from the schema's `x-form` and `pattern`. */
   readonly forms?: readonly string[];
-  /** `minimum`, `maxLength` and the like. */
+  /** Numeric constraints, such as `minimum` and `maxLength`. */
   readonly limits?: Readonly<Record<string, number>>;
 }
 
@@ -83,7 +83,7 @@ function fieldOf(schema: Schema, isRequired: boolean): Field {
 
 // ── comparing ────────────────────────────────────────────────────────────────────────────────
 
-/** A sentence for everything that a file could say and cannot any more, or that means something else. */
+/** Returns a message for each field that is now more restrictive or has a different meaning. */
 export function fieldsRefused(was: Fields, is: Fields): readonly string[] {
   const demanded = Object.entries(is).filter(
     ([path, field]) => field.isRequired && !(path in was) && parentOf(path) in was,

@@ -1,12 +1,12 @@
-/** What was there and is not any more; what has been added is nobody's concern. */
+/** Finds values that were removed or changed. Additions are compatible and are ignored. */
 export interface Loss {
-  /** Names on the way to it. */
+  /** The path of keys to the value. */
   readonly place: readonly string[];
-  /** What it was and what it is now, in words; without them it is gone. */
+  /** Describes the old and new values. Absent if the value was removed. */
   readonly change?: string;
 }
 
-/** Of lists the order does not count. */
+/** Compares two values recursively, ignoring the order of list items. */
 export function takenAway(was: unknown, is: unknown, place: readonly string[] = []): Loss[] {
   if (is === undefined) return [{ place }];
   if (Array.isArray(was) && Array.isArray(is)) {
@@ -29,6 +29,6 @@ export function takenAway(was: unknown, is: unknown, place: readonly string[] = 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** `advice` is what to do, after a colon. */
+/** Formats each difference as a message that ends with `advice`. */
 export const sentences = (losses: readonly Loss[], advice: string): readonly string[] =>
   losses.map(({ place, change = 'is gone' }) => `${place.join(' / ')} ${change}: ${advice}.`);

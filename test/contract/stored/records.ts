@@ -12,7 +12,7 @@ export type Configs = Record<string, { readonly Name: string }>;
 
 export interface StoredRecords {
   readonly configs: Configs;
-  /** What the release itself read from each config. */
+  /** The value that the release itself read from each config. */
   readonly values: Readonly<Record<string, unknown>>;
   /** Settled clusters, including the Swarm services that the release created for them. */
   readonly clusters: readonly Situation[];
@@ -23,7 +23,7 @@ export const recordsFile = (version: string): string => join(recordFolder(versio
 export const storedRecords = (version: string): StoredRecords =>
   JSON.parse(readFileSync(recordsFile(version), 'utf8')) as StoredRecords;
 
-/** The real store, on a Docker that can only create and read the given configs. */
+/** Creates the real store on a fake Docker API that can only create and read the given configs. */
 export function storeOn(configs: Configs): Store {
   const docker = {
     get: (path: string) => {

@@ -1,4 +1,4 @@
-/** Real instance managers on the folders of a volume fixture. Used to write it and to open it. */
+/** Runs real instance managers on a volume fixture, either to create it or to verify it. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
