@@ -1,4 +1,4 @@
-/** Checks images, because a data directory works with only one PostgreSQL major version. */
+/** Checks an image's PostgreSQL major version, which must match the data directory. */
 import { postgresIn } from '../core/building/base';
 import { type Spec } from '../core/spec/spec';
 import { refusal } from './exit';

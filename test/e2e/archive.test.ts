@@ -1,6 +1,6 @@
 /**
- * The archives of a pair, on real volumes: the same on both, whole again after a loss, the way back
- * for a standby that fell too far behind, and no obstacle to anything when one of them fails.
+ * Tests the archives of a pair on real volumes: they stay identical, are refilled after a loss, let
+ * a lagging standby catch up, and do not block the cluster when they fail.
  */
 import { expect } from 'chai';
 import { type BackupStatus, type Status } from '../../src/core/status';
@@ -15,7 +15,7 @@ const SUMMARIZED = `
 select current_setting('summarize_wal') = 'on' and pending_lsn > pg_last_wal_replay_lsn() - 65536
   from pg_get_wal_summarizer_state()`;
 
-/** WAL that is not in the archive is soon gone from the primary. */
+/** The primary retains little WAL, so a lagging standby depends on the archive. */
 const spec = (primary = 'pg1'): string => `
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
@@ -43,7 +43,7 @@ describeInTurn(1, 'the archives of a pair', function () {
   const service = (server: string): string => `pgswarm-${CLUSTER}-${server}`;
   const sql = async (server: string, text: string): Promise<string> =>
     deployment.asSuperuser(CLUSTER, server, text);
-  /** Names of the WAL files: they tell the hash of what is in them. */
+  /** Lists the archived WAL files. Each name includes a hash of the content. */
   const archived = async (server: string): Promise<string[]> => {
     const find = ['find', ARCHIVE, '-path', '*/wal/*', '-type', 'f', '-printf', '%f\\n'];
     const names = await deployment.inside(service(server), find);
@@ -52,7 +52,7 @@ describeInTurn(1, 'the archives of a pair', function () {
       .filter((name) => /^[0-9A-F]{24}-|history/.test(name))
       .toSorted();
   };
-  /** As many whole segments as asked for, with something in each. */
+  /** Writes and closes the given number of non-empty WAL segments. */
   const write = async (segments = SEGMENTS): Promise<void> => {
     const { primary } = (await deployment.status(CLUSTER))!;
     for (let left = segments; left > 0; left -= 1) {
@@ -62,7 +62,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     }
     await sql(primary!, 'checkpoint');
   };
-  /** The last segment of a timeline that was left is every server's own: it is not compared. */
+  /** Excludes the last segment of each ended timeline, which may differ between servers. */
   const shared = (names: readonly string[], others: readonly string[]): readonly string[] => {
     const newest = names
       .toSorted()
@@ -76,7 +76,7 @@ describeInTurn(1, 'the archives of a pair', function () {
       );
     return names.filter((name) => !isLast(name));
   };
-  /** Right after a change of leader the servers have not told theirs yet. */
+  /** Waits for a backup, because a new leading operator may not have received any reports yet. */
   const backupThat = async (isIt: (backup: BackupStatus) => boolean): Promise<BackupStatus> => {
     const isThere = ({ backups }: Status): boolean => backups.some(isIt);
     return (await deployment.until(CLUSTER, 'a backup', isThere)).backups.find(isIt)!;
@@ -161,7 +161,7 @@ describeInTurn(1, 'the archives of a pair', function () {
       const said = await deployment.mustPgswarm('backup', CLUSTER, ...args);
       return backupThat(({ id }) => said.includes(id));
     };
-    // Behind a restart in the midst of a way back over timelines the summarizer is stuck for ever.
+    // The WAL summarizer can hang permanently after a restart during recovery across timelines.
     await eventually(async () => {
       for (const server of ['pg1', 'pg2']) await sql(server, 'checkpoint');
       expect(await sql('pg2', SUMMARIZED)).to.equal('t');
@@ -188,7 +188,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     );
   });
 
-  /** From a backup that is long over: WAL makes up for what was written since. */
+  /** These backups predate the latest writes, so restoring them requires WAL replay. */
   const restorable: readonly {
     readonly name: string;
     readonly server: string;
@@ -239,7 +239,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
     const { lastChange } = (await deployment.status(CLUSTER))!;
     expect(lastChange).to.include({ kind: 'switchover', to: 'pg2', lostBytes: 0 });
-    // Nobody has waited for the archive: PostgreSQL would for as long as it fails.
+    // The switchover must not wait for archiving, which PostgreSQL would retry indefinitely.
     expect(lastChange!.writeGapMs).to.be.lessThan(15_000);
     await mode('700');
     await deployment.until(CLUSTER, 'archiving again', ({ conditions }) =>

@@ -1,6 +1,6 @@
 /**
- * A standby that follows another standby, under a client that writes: its upstream is killed, becomes primary
- * and becomes a standby again. It always has somebody to follow, gets every row, and is never cloned again.
+ * Tests a cascading standby under write load while its upstream is killed, promoted and demoted.
+ * The standby must receive every row without being recloned.
  */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
@@ -61,7 +61,7 @@ describeInTurn(2, 'a standby that follows another one', function () {
     writer = new Writer(uri.trim());
     await writer.start();
     await deployment.ready(CLUSTER, 'pg1');
-    // Neither a new copy of pg1 nor a rewind would leave it there.
+    // A reclone or rewind would remove this marker file.
     await onServer('pg3', `copy (select 1) to program 'cat > not-cloned'`);
   });
 
@@ -93,7 +93,7 @@ describeInTurn(2, 'a standby that follows another one', function () {
     expect(servers.find(({ name }) => name === 'pg3')?.follows?.because).to.match(/pg2/);
     await pg3Follows('pg2');
     await goesOn();
-    // Commits wait for a standby that follows pg1: until pg3 does.
+    // Commits block until pg3 streams directly from pg1.
     expect(writer.longestGap(sinceMs).durationMs).to.be.below(30_000);
   });
 

@@ -1,4 +1,4 @@
-/** What the pages tell people to run, apart from the tutorial. */
+/** Runs the commands in the documentation, except for the tutorial. */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
 import { PAGES, readPage, shellLines } from '../support/doc-pages';
@@ -6,9 +6,7 @@ import { Deployment } from './deployment';
 import { CLUSTER, Terminal } from './terminal';
 import { describeInTurn, type Turn } from '../support/turns';
 
-/**
- * All that the other pages say, in an order in which each command has something to do.
- */
+/** The documented commands, ordered so that the preconditions of each command are met. */
 export const STORY: Readonly<Record<string, readonly string[]>> = {
   'a file': [
     'pgswarm validate -f pair.yaml',
@@ -144,14 +142,14 @@ export const STORY: Readonly<Record<string, readonly string[]>> = {
     'pgswarm delete orders --volumes --yes',
   ],
 };
-/** Rows of `marks` when a restore has ended; two were written, with the point and the transaction between. */
+/** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
 const ROWS_AFTER: Readonly<Record<string, string>> = {
   'pgswarm restore orders --time 2026-11-21T17:14:59Z': '1',
   'pgswarm restore orders --undo': '2',
   'pgswarm restore orders --xid 731 --exclusive': '0',
   'pgswarm restore orders --accept': '0',
 };
-/** They need what a lab has not: a registry, a bucket, other people's repositories, a way into the nodes. */
+/** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
 const ELSEWHERE =
   /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file/;
 
@@ -161,13 +159,13 @@ export const linesToldBut = (tutorial: string): readonly string[] =>
     .filter((line) => /\bpgswarm [a-z]/.test(line) && !line.startsWith('docker '))
     .filter((line) => !ELSEWHERE.test(line));
 
-/** What the page on connections declares. */
+/** The spec fields that the manual page on connections assumes. */
 const APPLICATION = `  endpoint: {}
   roles: [{ name: shop }]
   databases: [{ name: shop, owner: shop, extensions: [pgcrypto] }]
 `;
 
-/** Some chapters of it, on a cluster of their own, in these turns. */
+/** Defines a suite that runs the given chapters on a new cluster. */
 export function tell(turn: Turn, ...chapters: readonly string[]): void {
   describeInTurn(turn, `commands of the pages: ${chapters.join(', ')}`, function () {
     this.timeout(900_000);
@@ -185,7 +183,7 @@ export function tell(turn: Turn, ...chapters: readonly string[]): void {
     });
 
     after(async () => {
-      // Made by `pgswarm connect --secret`.
+      // `pgswarm connect --secret` created this secret.
       if (chapters.includes('a look')) await deployment.docker(['secret', 'rm', 'orders-shop']);
       await deployment.clear();
     });

@@ -1,4 +1,4 @@
-/** Whether the clients of the fault matrix would notice what must never happen. */
+/** Checks that the fault matrix client can detect split-brain and data loss. */
 import { expect } from 'chai';
 import { HandMadePair } from '../bench/hand-made-pair';
 import { productImage } from '../lab/images';

@@ -1,4 +1,4 @@
-/** Applications at an endpoint: what they write must be there afterwards, whatever has happened. */
+/** Runs clients that write through an endpoint, and verifies that their writes survive. */
 import { expect } from 'chai';
 import { Client } from 'pg';
 import { isSettled } from '../matrix/cluster';
@@ -8,17 +8,17 @@ import { type Deployment } from './deployment';
 export interface Writers {
   readonly cluster: string;
   readonly uri: string;
-  /** It is made. */
+  /** The name of the table to create. */
   readonly table: string;
   readonly count: number;
 }
 
-/** As applications do. PgBouncer refuses whoever is back before it knows that the server is gone. */
+/** Clients pause before retrying, because PgBouncer rejects them until it notices the failure. */
 const RETRY_MS = 100;
 
 export type Writing = (clients: readonly PlainClient[]) => Promise<void>;
 
-/** Rows that were acknowledged and are not there must be none. */
+/** Runs `what` under write load and asserts that no acknowledged row is missing. */
 export async function whileClientsWrite(
   deployment: Deployment,
   { cluster, uri, table, count }: Writers,
@@ -47,7 +47,7 @@ export async function whileClientsWrite(
   return clients;
 }
 
-/** `ca`: the connection is encrypted, and the server verified. */
+/** Runs one query. With `ca`, the connection uses TLS and verifies the server certificate. */
 export async function ask(connectionString: string, query: string, ca?: string): Promise<unknown> {
   const client = new Client({ connectionString, ...(ca === undefined ? {} : { ssl: { ca } }) });
   await client.connect();

@@ -1,7 +1,6 @@
 /**
- * Settings of a running cluster of three, changed under a client that writes: what takes a restart
- * comes to every server without one, limits are lowered on the primary first, what PostgreSQL does
- * not start with costs one standby one start, and nothing that was acknowledged is lost.
+ * Changes the settings of three servers under write load. Covers rolling restarts, lowered limits
+ * and rollback of invalid settings. No acknowledged write may be lost.
  */
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
@@ -50,10 +49,10 @@ describeInTurn(4, 'settings of three servers', function () {
     );
     return conditions.find((each) => each.reason === reason)!.message;
   };
-  /** In force everywhere, and the role where it was declared. */
+  /** Waits until all servers use the value and the declared primary is back in place. */
   const rolledOut = async (name: string, value: string): Promise<void> => {
     await waitFor(`${name} ${value} everywhere`, ROLLOUT_MS, async () => {
-      // One of them is being restarted.
+      // The query fails while a server is restarting.
       const values = await show(name).catch(() => []);
       const isEverywhere = values.length > 0 && values.every((each) => each === value);
       return isEverywhere ? true : undefined;

@@ -1,4 +1,4 @@
-/** Passwords, certificates and keys on a real Swarm: a person's own, and other ones instead of them. */
+/** Tests key rotation and user-supplied passwords and certificates on a real Swarm. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -93,12 +93,12 @@ describeInTurn(3, 'the credentials of a cluster', function () {
   });
 });
 
-/** In the words of PostgreSQL; null: it was answered. */
+/** Returns the error message of a query, or null if it succeeds. */
 const refusalOf = async (...question: Parameters<typeof ask>): Promise<string | null> =>
   await ask(...question).then(() => null, messageOf);
 
 interface OwnCertificate {
-  /** Certificate and key in one file, as the secret wants them. */
+  /** The certificate and key in one file, as `tls.secret` requires. */
   readonly pem: string;
   readonly authority: string;
 }

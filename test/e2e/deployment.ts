@@ -1,4 +1,4 @@
-/** The lab `test` with the operator installed as a user installs it, shared by all suites. */
+/** The test lab with the operator installed. All end-to-end suites share it. */
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,15 +14,15 @@ import { Onlooker, type Container } from './onlooker';
 
 export const ROOT = join(__dirname, '../..');
 const LAB = process.env['PGSWARM_TEST_LAB'] ?? 'test';
-/** The lab has the image of this program already. */
+/** Whether the lab already has the current image. */
 const HAS_IMAGE = process.env['PGSWARM_TEST_IMAGE'] === 'existing';
 
 const LOOKING: readonly string[] = ['connect', 'events', 'page', 'psql', 'status', 'plan', 'why'];
-/** Nothing in a healthy lab takes longer. */
+/** The longest time that any operation should take in a healthy lab. */
 const PATIENCE_MS = 120_000;
 
 export class Deployment {
-  /** Labs whose operators run what was built; all files of tests run in one program. */
+  /** The labs that already run the current build. All test files share one process. */
   static readonly #opened = new Set<string>();
   readonly lab: Lab;
   readonly #folder = mkdtempSync(join(tmpdir(), 'pgswarm-'));
@@ -34,7 +34,7 @@ export class Deployment {
     this.#onlooker = new Onlooker(lab);
   }
 
-  /** Brings the lab up and deploys the stack; what an earlier run left there is taken away. */
+  /** Starts the lab, deploys the stack and deletes clusters left by an earlier run. */
   static async open(name = LAB, options: UpOptions = {}): Promise<Deployment> {
     const lab = await Lab.open(name);
     await lab.up({
@@ -55,7 +55,7 @@ export class Deployment {
     return deployment;
   }
 
-  /** A service of the same image name goes on with the image that had this name when it was started. */
+  /** Compares image IDs, because a running container keeps its image when the tag is reassigned. */
   async #runsWhatWasBuilt(): Promise<boolean> {
     const operators = await this.containers('pgswarm_operator');
     const isCurrent = operators.map(async ({ node, id }) => {
@@ -67,7 +67,7 @@ export class Deployment {
     return (await Promise.all(isCurrent)).every(Boolean);
   }
 
-  /** Another update of the operators may be under way: then Swarm refuses this one for a moment. */
+  /** Updates the operator service, retrying if Swarm rejects a concurrent update. */
   async update(args: readonly string[]): Promise<void> {
     await waitFor('Swarm to take an update of the operators', 60_000, async () => {
       const { code, stderr } = await attempt(['docker', '-H', await this.manager(), ...args]);
@@ -76,7 +76,7 @@ export class Deployment {
     });
   }
 
-  /** As `pgswarm install --move-swarm-lead`, or without it. */
+  /** Enables or disables the equivalent of `pgswarm install --move-swarm-lead`. */
   async letMoveSwarmLead(isWanted: boolean): Promise<void> {
     if (isWanted === this.#movesSwarmLead) return;
     const change = isWanted
@@ -86,11 +86,11 @@ export class Deployment {
     this.#movesSwarmLead = isWanted;
   }
 
-  /** Takes every cluster away, with its data. */
+  /** Deletes all clusters and their data. */
   async clear(): Promise<void> {
-    // One that was restored from another one's archive has it mounted, and is named after it.
+    // Reverse order deletes a restored cluster before the source whose archive it mounts.
     for (const cluster of (await this.clusters()).toSorted().toReversed()) {
-      // A run that was broken off may have left it paused; then this works, else it is refused.
+      // An aborted run may have left the cluster paused. A failure to resume is ignored.
       await this.pgswarm('resume', cluster);
       await this.mustPgswarm('delete', cluster, '--volumes', '--yes');
     }
@@ -102,19 +102,19 @@ export class Deployment {
     return [...names.matchAll(/^pgswarm\.(.+)\.spec$/gm)].map((match) => match[1]!);
   }
 
-  /** `docker …` on a manager that answers. */
+  /** Runs a `docker` command on a reachable manager. */
   async docker(args: readonly string[]): Promise<string> {
     return run(['docker', '-H', await this.manager(), ...args]);
   }
 
-  /** A Docker secret with this text, in place of one from an earlier run. */
+  /** Creates a Docker secret, replacing any left by an earlier run. */
   async secret(name: string, text: string): Promise<void> {
     const docker = ['docker', '-H', await this.manager(), 'secret'];
     await attempt([...docker, 'rm', name]);
     await run([...docker, 'create', name, '-'], { input: text });
   }
 
-  /** This machine as the lab's nodes see it: the gateway of their network. */
+  /** Returns the address at which the lab's nodes reach this machine. */
   addressForNodes(): string {
     const network = this.lab.address('n1').split('.').slice(0, 3).join('.');
     const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
@@ -129,15 +129,15 @@ export class Deployment {
     return manager;
   }
 
-  /** The program as users run it. */
+  /** Runs the compiled CLI in a child process. */
   async pgswarm(...args: readonly string[]): Promise<Result> {
     const env = { ...process.env, DOCKER_HOST: await this.manager() };
     return attempt([process.execPath, join(ROOT, 'dist/main.js'), ...args], { env });
   }
 
   /**
-   * The same, and it must work. What only looks is asked again while no operator leads: they are
-   * restarted one by one in the first seconds of a deployment.
+   * Runs the CLI and throws on failure. Inspection commands are retried while there is no leading
+   * operator, because the operators restart shortly after deployment.
    */
   async mustPgswarm(...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = LOOKING.includes(args[0] ?? '')
@@ -163,7 +163,7 @@ export class Deployment {
     return await this.#onlooker.status(cluster);
   }
 
-  /** Looks at the status until it is as wanted; says what it was when it never is. */
+  /** Waits until the status satisfies `isReached`. The timeout error includes the last status. */
   async until(
     cluster: string,
     what: string,
@@ -186,7 +186,9 @@ export class Deployment {
     );
   }
 
-  /** As declared, with every standby streaming: after a switchover the phase says it earlier. */
+  /**
+   * Also waits for the standbys to stream, because the phase can be Ready before they reconnect.
+   */
   async ready(cluster: string, primary?: string): Promise<Status> {
     return this.until(
       cluster,
@@ -198,12 +200,12 @@ export class Deployment {
     );
   }
 
-  /** A psql query as the owner, through the CLI. */
+  /** Runs a query as the owner with `pgswarm psql`. */
   async sql(cluster: string, query: string): Promise<string> {
     return (await this.mustPgswarm('psql', cluster, '--', '-qAt', '-c', query)).trim();
   }
 
-  /** Looks at the record in the store until the change of role is in this phase. */
+  /** Polls the state record until the role change reaches this phase. */
   async untilPhase(cluster: string, phase: string): Promise<void> {
     await waitFor(`phase ${phase}`, 30_000, async () => {
       const state = await this.record<ClusterState>(`pgswarm.${cluster}.state`);
@@ -211,18 +213,18 @@ export class Deployment {
     });
   }
 
-  /** A record of the store. */
+  /** Reads a record from the store. */
   async record<T>(name: string): Promise<T> {
     return await this.#onlooker.record<T>(name);
   }
 
-  /** The node whose operator leads. */
+  /** Returns the node of the leading operator. */
   async leaderNode(): Promise<string> {
     const { holder } = await this.record<LeaderRecord>(LEADER_RECORD);
     return /^(n\d+)-/.exec(holder)![1]!;
   }
 
-  /** Kills the container of the operator that leads; returns when another one does. */
+  /** Kills the leading operator and waits for a new leader. */
   async killLeader(): Promise<void> {
     const { epoch } = await this.record<LeaderRecord>(LEADER_RECORD);
     const node = await this.leaderNode();
@@ -236,7 +238,7 @@ export class Deployment {
     });
   }
 
-  /** Kills the one container of a service as `docker kill` does; returns when another one runs. */
+  /** Kills the container of a service and waits for its replacement. */
   async killContainer(service: string): Promise<void> {
     await this.replacing(service, async ({ node, id }) => {
       await this.lab.exec(node, ['docker', 'kill', id]);
@@ -261,8 +263,8 @@ export class Deployment {
   }
 
   /**
-   * What all containers of a service have logged, asked of the nodes themselves: `docker service
-   * logs` was seen to hang after a node's role had changed.
+   * Reads the logs of a service's containers directly from the nodes, because `docker service logs`
+   * can hang after a node changes role.
    */
   async logs(service: string): Promise<string> {
     const filter = `label=com.docker.swarm.service.name=${service}`;
@@ -273,7 +275,7 @@ export class Deployment {
     return texts.map(({ stdout }) => stdout).join('');
   }
 
-  /** Writes the logs of a cluster's servers and of the operators where a failure can be read. */
+  /** Saves the server and operator logs in `.build/e2e` for diagnosing a failure. */
   async keepLogs(cluster: string, name: string): Promise<void> {
     const folder = join(ROOT, '.build/e2e', name);
     mkdirSync(folder, { recursive: true });
@@ -285,15 +287,15 @@ export class Deployment {
     }
   }
 
-  /** psql as `postgres` inside a server's container. */
+  /** Runs a query as `postgres` inside a server's container. */
   async asSuperuser(cluster: string, server: string, sql: string): Promise<string> {
     const psql = ['psql', '-h', '/run/pgswarm', '-U', 'postgres', '-qAt', '-c', sql];
     return this.inside(`pgswarm-${cluster}-${server}`, psql);
   }
 
   /**
-   * A standby receives everything and replays nothing until the function that is returned is called.
-   * Not with `pg_wal_replay_pause()`: that is seen, and nobody switches over to such a standby.
+   * Suspends WAL replay on a standby until the returned function is called. It avoids
+   * `pg_wal_replay_pause()`, because the operator detects that and refuses a switchover.
    */
   async holdReplay(cluster: string, server: string): Promise<() => Promise<void>> {
     await this.#fillSegment(cluster, server);
@@ -308,8 +310,8 @@ export class Deployment {
   }
 
   /**
-   * A switchover fills the segment in use before it stops the old primary: up to 16 MB at once, with which a standby
-   * that is held would be too far behind for it. There is nothing to fill after this.
+   * Fills the open segment in advance. A switchover would otherwise write up to 16 MB to fill it,
+   * which would put a suspended standby over the lag limit.
    */
   async #fillSegment(cluster: string, standby: string): Promise<void> {
     const { primary } = await this.ready(cluster);
@@ -333,7 +335,7 @@ export class Deployment {
     return stdout.trim();
   }
 
-  /** Image of the one container of a service; null while there is none. */
+  /** Returns the image of a service's container, or null if none is running. */
   async imageOf(service: string): Promise<string | null> {
     const [container] = await this.containers(service);
     if (container === undefined) return null;
@@ -342,7 +344,7 @@ export class Deployment {
     return code === 0 ? stdout.trim() : null;
   }
 
-  /** Names of the running containers of a server, with the node each is on. */
+  /** Lists the running containers of a service and their nodes. */
   async containers(service: string): Promise<readonly Container[]> {
     return await this.#onlooker.containers(service);
   }

@@ -1,4 +1,4 @@
-/** One address for all clients on a real Swarm: they learn nothing of a switchover, and little of a failover. */
+/** Tests that the endpoint hides switchovers from clients and limits errors during a failover. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';

@@ -1,7 +1,6 @@
 /**
- * Chosen faults of the matrix (`npm run test:matrix` has them all) on three servers with
- * synchronous replication: nothing acknowledged is lost, never do two servers accept writes, and
- * the old primary comes back by itself.
+ * Runs selected faults from `npm run test:matrix` on three servers with synchronous replication.
+ * There must be no data loss or split-brain, and the old primary must rejoin automatically.
  */
 import { expect } from 'chai';
 import { join } from 'node:path';
@@ -21,7 +20,7 @@ const CHOSEN = [
 ];
 const LOGS = join(ROOT, '.build/e2e-failover');
 const REST_MS = 2000;
-/** How soon they write again is for the benchmark, too. */
+/** The client timeouts are generous because write downtime is measured by the benchmark. */
 const PATIENCE = { connectTimeoutMs: 3000, answerTimeoutMs: 5000 };
 
 describe('failover on a real Swarm', function () {
@@ -42,7 +41,7 @@ describe('failover on a real Swarm', function () {
       const { result, marks } = await runCell(cluster, cell, {
         ...{ number: 1, restMs: REST_MS, patience: PATIENCE },
       });
-      // How soon they are back is for the benchmark: here the machine has other things to do.
+      // Recovery time is not checked here, because other tests may be loading the machine.
       const wrong = violations({ ...result, backMs: null });
       const logs = wrong.length === 0 ? '' : await saveEvidence(LOGS, cell.name, cluster, marks);
       expect(wrong, `${line(result)}; logs in ${logs}`).to.deep.equal([]);

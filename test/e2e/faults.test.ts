@@ -1,6 +1,6 @@
 /**
- * What goes wrong around a cluster: each ends in a condition or an error that names the thing and
- * the way out, nothing is lost, and the cluster is fine again once the cause is gone.
+ * Tests infrastructure faults. Each must produce an error or condition with the cause and a fix,
+ * and the cluster must recover without data loss once the cause is removed.
  */
 import { expect } from 'chai';
 import { attempt, waitFor } from '../lab/shell';
@@ -17,7 +17,7 @@ interface Shape {
   readonly port?: number;
 }
 
-/** A pair on n1 and n2, with whatever is wrong about its second server. */
+/** Returns the file of a pair on n1 and n2, with optional overrides that introduce a fault. */
 const pair = ({ image = '', node = '{ hostname: n2 }', port = 5440 }: Shape = {}): string => `
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
@@ -50,7 +50,7 @@ describe('faults around a cluster', function () {
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
   };
 
-  /** Waits for the sentence in a condition that is False. */
+  /** Waits for a false condition whose reason and message match the pattern. */
   const complains = async (pattern: RegExp): Promise<void> => {
     await deployment.until(CLUSTER, `a condition like ${String(pattern)}`, ({ conditions }) =>
       conditions.some(
@@ -92,7 +92,7 @@ describe('faults around a cluster', function () {
         expect(code).to.equal(1);
         expect(stderr).to.match(/Worker nodes.*Use a manager/s);
       } finally {
-        // The node's record is written by Swarm itself at the same time.
+        // Retry, because Swarm updates the node concurrently.
         await eventually(() => deployment.docker(['node', 'promote', 'n3']));
       }
     });
@@ -154,7 +154,7 @@ describe('faults around a cluster', function () {
     });
 
     itInTurn(5, 'says that the volume belongs to somebody else', async () => {
-      // Docker gives an empty volume to the image's user; this one is not quite empty.
+      // The volume must not be empty, or Docker would change its owner to the image's user.
       await onVolume('mkdir /v/lost+found && chown 0:0 /v && chmod 700 /v');
       await apply();
       await complains(/VolumeUnusable: .*pg2 on n2 is refused: .*owner/i);
@@ -171,7 +171,7 @@ describe('faults around a cluster', function () {
         '--opt',
         'o=size=24m,uid=999,gid=999,mode=0700',
       ];
-      // One that is still there would be taken as it is, with all the room of its disk.
+      // Docker would reuse an existing volume and ignore the size limit.
       await eventually(async () => {
         const removed = await deployment.lab.exec('n2', ['docker', 'volume', 'rm', '-f', VOLUME]);
         expect(removed.code, removed.stderr).to.equal(0);
@@ -220,7 +220,8 @@ describe('faults around a cluster', function () {
         ...['secret', 'ls', '-q', '--filter', `name=pgswarm.${CLUSTER}.`],
       ]);
       expect(secrets.split('\n')).to.have.length(3);
-      // Without operators, so that nobody is faster than the one who destroys.
+      // Stop the operators so that they cannot recreate the services before the secrets are
+      // removed.
       const update = ['service', 'update', '-q', '-d', 'pgswarm_operator'];
       await deployment.docker([...update, '--constraint-add', NOWHERE]);
       await eventually(async () => {

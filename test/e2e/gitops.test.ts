@@ -1,4 +1,4 @@
-/** The operator follows a Git repository: the primary is changed by a commit. */
+/** Tests that the operator tracks a Git repository and switches over in response to a commit. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -55,7 +55,7 @@ describeInTurn(4, 'an operator that follows a Git repository', function () {
   });
 
   after(async () => {
-    // While its file is there, it would come back.
+    // Remove the file first, or the operator would recreate the cluster.
     jane.remove(FILE).push('Take it away');
     await deployment.until(CLUSTER, 'a file that is gone', ({ conditions }) =>
       conditions.some(({ reason }) => reason === 'PathEmpty'),

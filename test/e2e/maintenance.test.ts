@@ -1,7 +1,6 @@
 /**
- * What people do to a running cluster of three, under a client that writes: grow and shrink it,
- * change its synchronous set, pause, fence and restart it, empty a node. Nothing that was
- * acknowledged is lost, and each is undone as the program says.
+ * Tests maintenance under write load: scaling, fencing, recloning, pausing, restarting and draining
+ * a node. No acknowledged write may be lost.
  */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
@@ -15,7 +14,7 @@ interface Shape {
   readonly servers?: readonly string[];
   readonly primary?: string;
   readonly more?: string;
-  /** What makes pg3 late on purpose. */
+  /** Extra server fields that make pg3 a delayed standby. */
   readonly late?: string;
 }
 
@@ -79,7 +78,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await must('delete', CLUSTER, '--volumes', '--yes');
   });
 
-  /** Nothing that a person does to a cluster ends its writes. */
+  /** Checks that writes continue after a maintenance operation. */
   const goesOn = async (): Promise<void> => writer.waitForWrites(20, 120_000);
 
   it('takes a third server in: cloned, a peer, counted for commits, with its slot everywhere', async () => {
@@ -208,7 +207,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
 
   it('lets a server go: out of the peers and the guarantee first, then its service and slot', async () => {
     await apply({ servers: ['pg1', 'pg2'] });
-    // Ready is the rest of them before its service is gone.
+    // The cluster becomes ready before the service is removed.
     const filter = ['--filter', `name=pgswarm-${CLUSTER}-pg3`];
     await eventually(async () => {
       expect(await deployment.docker(['service', 'ls', '-q', ...filter])).to.equal('');

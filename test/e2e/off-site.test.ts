@@ -1,4 +1,4 @@
-/** Copies off site from a real Swarm, and a cluster made of them when nothing else is left. */
+/** Tests off-site uploads from a real Swarm, and recovery after the loss of all volumes. */
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import {

@@ -1,6 +1,6 @@
 /**
- * What the Swarm of a lab and its operators say, asked by this program itself: to start `pgswarm` or
- * `docker` for every look takes more of the processors than the clusters that are looked at.
+ * Queries the lab's Swarm and operators in-process. Spawning `pgswarm` or `docker` for every poll
+ * would use more CPU than the clusters under test.
  */
 import { openSwarm } from '../../src/cli/operator/swarm-access';
 import { loadCluster } from '../../src/cli/cluster';
@@ -22,20 +22,20 @@ interface Manager {
   readonly swarm: SwarmAccess;
 }
 
-/** A node that is there answers in milliseconds, and its page speaks several times a second. */
+/** A healthy node responds in milliseconds, and its page sends several updates a second. */
 const NODE_TIMEOUT_MS = 3_000;
 const at = (address: string) => ({ address, certificates: null });
 
 export class Onlooker {
   readonly #lab: Lab;
-  /** The one that has answered last. */
+  /** The manager that responded most recently. */
   #manager: Manager | null = null;
 
   constructor(lab: Lab) {
     this.#lab = lab;
   }
 
-  /** The address of a manager that answers; null when there is none. */
+  /** Returns the address of a reachable manager, or null if there is none. */
   async manager(): Promise<string | null> {
     if (this.#manager !== null) {
       const { docker, address } = this.#manager;
@@ -53,20 +53,20 @@ export class Onlooker {
     return address;
   }
 
-  /** Null when nobody knows it now. */
+  /** Returns the cluster status, or null if it is currently unavailable. */
   async status(cluster: string): Promise<Status | null> {
     if (this.#manager === null && (await this.manager()) === null) return null;
     const { swarm } = this.#manager!;
     const ports = { connect: () => swarm, now: () => new Date() };
     const known = await loadCluster(ports, cluster).catch(() => null);
-    // Another manager may know more.
+    // Select a manager again for the next query.
     if (known === null || known.silence !== null) this.#manager = null;
     return known?.status ?? null;
   }
 
   /**
-   * The cluster as the web page is told of it, from now on: looks that take next to nothing. Ends when it
-   * is told no more, as with the operator that tells.
+   * Yields status updates from the web page's event stream, which is cheaper than polling. Ends
+   * when the stream stops, for example because the operator exits.
    */
   async *changes(cluster: string, signal: AbortSignal): AsyncGenerator<Status, void> {
     const nowMs = Date.now();
@@ -84,7 +84,7 @@ export class Onlooker {
         if (seen !== null && Date.parse(at) >= nowMs) yield seen;
       }
     } catch {
-      // Whoever waits asks in another way, and then here again.
+      // The caller falls back to polling and then subscribes again.
       this.#manager = null;
     } finally {
       clearTimeout(timer);
@@ -92,7 +92,7 @@ export class Onlooker {
     }
   }
 
-  /** A record of the store. */
+  /** Reads a record from the store. */
   async record<T>(name: string): Promise<T> {
     if ((await this.manager()) === null) throw new Error('no manager of the lab answers');
     const record = await this.#manager!.swarm.store.read<T>(name);
@@ -111,7 +111,7 @@ export class Onlooker {
     return found.flat();
   }
 
-  /** Asked inside the node when it cannot be reached from here. */
+  /** Falls back to running `docker ps` on the node if its daemon is unreachable. */
   async #idsOn(node: string, service: string): Promise<readonly string[]> {
     const label = `com.docker.swarm.service.name=${service}`;
     try {
@@ -126,7 +126,7 @@ export class Onlooker {
     }
   }
 
-  /** Runs a command in a container; inside the node when that cannot be reached from here. */
+  /** Runs a command in a container, from within the node if its daemon is unreachable. */
   async inside({ node, id }: Container, argv: readonly string[]): Promise<Result> {
     const command = ['docker', 'exec', id, ...argv];
     const result = await attempt(['docker', '-H', this.#lab.docker(node), ...command.slice(1)]);

@@ -1,8 +1,8 @@
-/** Somebody with the link of `pgswarm page`: logs in as the page does, and watches its stream. */
+/** A web page client that logs in with the link from `pgswarm page` and reads the event stream. */
 import { expect } from 'chai';
 import { type Overview, type OverviewChange } from '../../src/core/overview';
 
-/** What browsers run. */
+/** The browser module that applies stream updates. */
 interface PageScript {
   readonly applyChange: (before: Overview | null, change: OverviewChange) => Overview;
 }
@@ -16,7 +16,7 @@ export interface Address {
 const PATIENCE_MS = 30_000;
 
 export interface PageVisitor {
-  /** Waits until the stream shows it. */
+  /** Waits for an overview that satisfies `isShown`. */
   shows(isShown: (overview: Overview) => boolean): Promise<void>;
   close(): void;
 }
@@ -44,7 +44,7 @@ export async function openPage(link: string): Promise<PageVisitor> {
   };
 }
 
-/** What the page shows from now on, with one cluster in full; empty: the only one. */
+/** Yields each overview, with details for `cluster`. An empty name selects the only cluster. */
 export async function* watchPage(
   { origin, token }: Address,
   cluster: string,
@@ -72,7 +72,7 @@ async function* changesIn(body: ReadableStream<Uint8Array>): AsyncGenerator<Over
     const events = text.split('\n\n');
     text = events.pop() ?? '';
     for (const event of events) {
-      // `event: trouble` is for people.
+      // Skip `trouble` events, which contain only a message for the user.
       const data = /^data: (.*)$/.exec(event)?.[1];
       if (data !== undefined) yield JSON.parse(data) as OverviewChange;
     }

@@ -1,4 +1,4 @@
-/** Every command that the pages tell people to run has its chapter; these are about a cluster at work. */
+/** Checks that every documented command is tested, and runs those for routine operation. */
 import { expect } from 'chai';
 import { linesToldBut, STORY, tell } from './chapters';
 

@@ -1,4 +1,4 @@
-/** What the pages tell people to run about backups, restores, and the end of a cluster. */
+/** Runs the documented commands for backups, restores, key rotation and deletion. */
 import { tell } from './chapters';
 
 tell(5, 'backups', 'restores');

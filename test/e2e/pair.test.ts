@@ -1,7 +1,6 @@
 /**
- * The life of a pair on a real Swarm with real PostgreSQL, as a user lives it: a file, the program,
- * and faults. The tests build on each other, in this order, on one cluster; a writing client keeps
- * the whole history, and every acknowledged write must be there at the end.
+ * Tests the life cycle of a pair on a real Swarm through the CLI. The tests share one cluster and
+ * depend on their order. No acknowledged write may be lost.
  */
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
@@ -19,7 +18,7 @@ const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const CLUSTER = 'orders';
 const PG2_VOLUME = 'pgswarm.orders.pg2.data';
 
-/** `examples/pair.yaml` with another primary, and perhaps more under `spec:`. */
+/** Returns `examples/pair.yaml` with the given primary and optional extra spec fields. */
 const pair = (primary: string, more = ''): string =>
   PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`) + more;
 
@@ -33,7 +32,7 @@ describe('a pair on a real Swarm', function () {
     deployment = await Deployment.open();
   });
 
-  /** Applies the pair with this primary and waits until it is so. */
+  /** Applies the pair with this primary and waits until it is ready. */
   async function declare(primary: string, more = ''): Promise<void> {
     const file = deployment.file('pair.yaml', pair(primary, more));
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
@@ -55,7 +54,7 @@ describe('a pair on a real Swarm', function () {
     return writer;
   }
 
-  /** What was decided, and how often Swarm was told of the services. */
+  /** Returns the events and service versions, which change whenever the operator acts. */
   const steps = async (): Promise<readonly unknown[]> => [
     (await deployment.record<ClusterState>('pgswarm.orders.state')).events,
     await deployment.docker(
@@ -197,7 +196,7 @@ describe('a pair on a real Swarm', function () {
   describeInTurn(4, 'with operators that die', () => {
     const PATIENT = '  switchover: { timeout: 2m }\n';
 
-    // Deaths in the other phases are the simulation's.
+    // The simulation covers operator failures in the other phases.
     it('finishes a switchover whose leader is killed while promoting (a slow end of recovery)', async () => {
       const from = (await deployment.ready(CLUSTER)).primary!;
       const to = from === 'pg1' ? 'pg2' : 'pg1';
@@ -290,7 +289,8 @@ describe('a pair on a real Swarm', function () {
     });
 
     it('refuses a volume that was emptied behind its back, until a person says that it is gone', async () => {
-      // Paused: Swarm starts the next container soon after a kill, and it must find the volume empty.
+      // Empty the volume while the container is paused, because Swarm quickly replaces a killed
+      // one.
       const empty = `rm -rf $(docker volume inspect -f '{{.Mountpoint}}' ${PG2_VOLUME})/*`;
       await eventually(async () => {
         const [container] = await deployment.containers('pgswarm-orders-pg2');
@@ -335,7 +335,7 @@ describe('a pair on a real Swarm', function () {
   });
 });
 
-/** Makes a promotion take long; returns what puts the settings back. */
+/** Slows down promotion, and returns a function that restores the settings. */
 async function slowPromotion(deployment: Deployment, target: string): Promise<() => Promise<void>> {
   const file = '/var/lib/pgswarm/data/pgdata/postgresql.auto.conf';
   const slow = `cp ${file} /tmp/before && echo "recovery_end_command = 'sleep 15'" >> ${file}`;

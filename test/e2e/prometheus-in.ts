@@ -1,4 +1,4 @@
-/** A Prometheus in the Swarm, deployed as docs/manual/monitoring.md says, but for its image. */
+/** Deploys Prometheus in the Swarm as in docs/manual/monitoring.md, but with a different image. */
 import { join } from 'node:path';
 import { Prometheus } from '../integration/support/prometheus';
 import { productImage } from '../lab/images';
@@ -10,13 +10,13 @@ const SERVICE = 'prometheus';
 const PORT = 9090;
 const HOME = '/prometheus';
 
-/** `programs`: the folder with its binary. It goes with the lab, or with the next one of its name. */
+/** `programs` is the directory with the Prometheus binary. Any earlier service is replaced. */
 export async function prometheusIn(deployment: Deployment, programs: string): Promise<Prometheus> {
   const { lab } = deployment;
   const docker = (...args: readonly string[]): Promise<string> =>
     run(['docker', '-H', lab.docker('n1'), ...args]);
   await deployment.docker(['service', 'rm', SERVICE]).catch(() => undefined);
-  // Nothing runs in it: files of this machine get into the volume through it.
+  // This container is never started. It only serves to copy local files into the volume.
   const holder = await docker('create', '-v', `${SERVICE}:${HOME}`, productImage);
   const configuration = deployment.file('prometheus.yml', hasty());
   const files = [configuration, deployment.file('alerts.yml', readMonitoring('alerts.yml'))];

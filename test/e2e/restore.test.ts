@@ -1,6 +1,6 @@
 /**
- * Back to a point in time, in place, on a real Swarm: write, drop a table, restore to just before,
- * look, go back, restore to another point, accept, fail over, and restore again across the timelines.
+ * Tests in-place point-in-time recovery on a real Swarm: preview, restore, undo, accept, and a
+ * restore across timelines after a failover.
  */
 import { expect } from 'chai';
 import { Deployment } from './deployment';
@@ -30,7 +30,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
   const sql = async (text: string): Promise<string> => await deployment.sql(CLUSTER, text);
   const restore = async (...args: readonly string[]): Promise<string> =>
     await deployment.mustPgswarm('restore', CLUSTER, '--wait', '120', ...args);
-  /** The moment after this row; the next one is later. */
+  /** Inserts a row and returns a timestamp between this commit and the next. */
   const write = async (what: string): Promise<string> => {
     await sql(`insert into history (what) values ('${what}')`);
     return await sql(
@@ -39,12 +39,12 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
   };
   const rows = async (): Promise<string> =>
     await sql(`select string_agg(what, ' ' order by n) from history`);
-  /** Whoever is primary after a failover. */
+  /** Waits for a primary and a streaming standby, regardless of which server has which role. */
   const redundant = async (): Promise<unknown> =>
     await deployment.until(CLUSTER, 'a standby that streams', ({ servers }) =>
       ['running', 'streaming'].every((each) => servers.some(({ state }) => state === each)),
     );
-  /** The rows, as every server has them. */
+  /** Asserts that both servers have the same rows. */
   const everywhere = async (): Promise<void> => {
     await redundant();
     const database = ['psql', '-h', '/run/pgswarm', '-U', 'postgres', '-d', 'app', '-qAt', '-c'];

@@ -1,4 +1,4 @@
-/** One file system that all nodes of a lab have mounted, as they would have one over the network. */
+/** Emulates network storage with one file system that all lab nodes mount. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { type Lab } from '../lab/lab';
 import { attempt, run } from '../lab/shell';
 
 export const SHARED = '/mnt/databases';
-/** It takes only what is written; less would be called nearly full. */
+/** The disk image is sparse. A smaller size would trigger low disk space warnings. */
 const SIZE = '60G';
 
 export class SharedDisk {
@@ -20,7 +20,7 @@ export class SharedDisk {
     this.#device = device;
   }
 
-  /** null where this machine has no such file system. */
+  /** Returns null if this machine cannot create an XFS loop device. */
   static async create(lab: Lab): Promise<SharedDisk | null> {
     const folder = mkdtempSync(join(tmpdir(), 'pgswarm-shared-'));
     const image = join(folder, 'disk');
@@ -33,12 +33,12 @@ export class SharedDisk {
     }
     const disk = new SharedDisk(lab, folder, found.stdout.trim());
     for (const node of lab.nodes()) await disk.mount(node);
-    // Once is enough: it is one file system.
+    // All nodes share the file system, so one `chown` is enough.
     await disk.#on(lab.nodes()[0] ?? 'n1', `chown 999:999 ${SHARED}`);
     return disk;
   }
 
-  /** A node that was switched off has lost its mounts. */
+  /** Mounts the disk on a node. Call this again after the node restarts. */
   async mount(node: string): Promise<void> {
     const number = this.#device.replace(/\D/g, '');
     await this.#on(
@@ -58,7 +58,7 @@ export class SharedDisk {
     await this.#on(node, `umount --lazy ${SHARED}`);
   }
 
-  /** Names of the files and folders there. */
+  /** Lists a directory on the shared disk. */
   async list(folder: string): Promise<readonly string[]> {
     const { stdout } = await this.#lab.exec('n1', ['ls', `${SHARED}/${folder}`]);
     return stdout.split('\n').filter(Boolean);

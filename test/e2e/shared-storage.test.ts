@@ -1,6 +1,6 @@
 /**
- * One set of data on storage that all nodes see, under a client that writes: the role of primary moves as it is
- * declared, when its node is lost, and when its node is frozen and goes on later. No row may be missing.
+ * Tests shared storage under write load with a switchover, a lost node and a frozen node. No
+ * acknowledged row may be lost.
  */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
@@ -43,14 +43,16 @@ describeInTurn(3, 'one set of data on shared storage', function () {
   };
   const primaryNow = async (): Promise<string> => (await deployment.status(CLUSTER))?.primary ?? '';
   const nodeOf = (server: string): string => server.replace('pg', 'n');
-  /** Every acknowledged row is there, on the server that is primary now. */
+  /** Asserts that the current primary has every acknowledged row. */
   const expectEveryRow = async (): Promise<void> => {
     const { run, attempts } = writer!;
     const query = `select id from pgswarm_writer where run = '${run}' order by id`;
     const written = (await onServer(await primaryNow(), query)).split('\n').map(Number);
     expect(missingIds(attempts.slice(0, -5), written)).to.deep.equal([]);
   };
-  /** The others have nothing of their own, and could take over. */
+  /**
+   * Waits until the other servers are ready to take over and have no data directory of their own.
+   */
   const untilOthersAreReady = async (): Promise<void> => {
     const { primary } = await deployment.until(
       CLUSTER,
@@ -124,7 +126,7 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     await untilOthersAreReady();
     expect(await primaryNow()).to.not.equal(before);
     await expectEveryRow();
-    // Every page has its checksum, and every index leads to its rows.
+    // Verify the integrity of all B-tree indexes.
     const checked =
       'create extension if not exists amcheck; select count(bt_index_check(indexrelid)) > 0 from pg_index';
     const btrees = `${checked} join pg_class c on c.oid = indexrelid where relam = (select oid from pg_am where amname = 'btree') and relpersistence = 'p'`;
@@ -147,7 +149,8 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     const { eligible, because } = servers.find(({ name }) => name === server)!;
     expect({ eligible, because }).to.deep.include({ eligible: false });
     expect(because).to.match(/cannot be used|does not see|is refused/);
-    // What is mounted later shows in the next container, and there is one soon.
+    // The new mount becomes visible when the container is next replaced, which happens
+    // automatically.
     await disk!.mount(nodeOf(server));
     await untilOthersAreReady();
   });

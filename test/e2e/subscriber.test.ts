@@ -1,6 +1,6 @@
 /**
- * Another PostgreSQL subscribes to a cluster whose primary changes, in order and by force, while clients write: in
- * the end it has every row of the primary, and each of them once.
+ * Tests an external logical subscriber across switchovers and failovers under write load. It must
+ * receive every row exactly once.
  */
 import { expect } from 'chai';
 import { type Status } from '../../src/core/status';
@@ -15,7 +15,7 @@ const COPY = 'copy';
 const TABLE = 'written';
 const PORT = 5460;
 const PASSWORD = 'subscriber-of-a-test';
-/** Switchovers and a kill each. */
+/** Each round performs two switchovers and kills the primary once. */
 const ROUNDS = Number(process.env['PGSWARM_ROUNDS'] ?? 1);
 
 const source = (): string => `
@@ -44,7 +44,7 @@ spec:
   servers: [{ name: pg1, node: { hostname: n3 }, port: ${PORT + 1} }]
 `;
 
-/** Rows of each client, and how often each is there. */
+/** Summarizes the table as its row count, distinct row count and a checksum. */
 const ROWS = `select count(*) || ' rows, ' || count(distinct (run, id)) || ' different, '
   || coalesce(sum(hashtext(run || id)), 0) from ${TABLE}`;
 
@@ -87,7 +87,7 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
       `select string_agg(attname || ' ' || format_type(atttypid, atttypmod), ', ' order by attnum)
          from pg_attribute where attrelid = '${TABLE}'::regclass and attnum > 0`,
     );
-    // Without a key: a row that comes twice is there twice.
+    // The table has no primary key, so duplicate deliveries remain visible.
     await deployment.sql(COPY, `create table ${TABLE} (${columns})`);
     const hosts = ['n1', 'n2', 'n3'].map((node) => deployment.lab.address(node));
     const connection = `host=${hosts.join(',')} port=${PORT} dbname=app user=subscriber password=${PASSWORD} target_session_attrs=read-write connect_timeout=2`;
@@ -107,13 +107,13 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
       'select count(*) from pg_replication_slots where synced and not temporary and invalidation_reason is null',
     ]);
 
-  /** Something that was written after this moment has come. */
+  /** Waits until the subscriber receives a row written after this call. */
   async function untilFollowing(): Promise<void> {
     const before = await deployment.sql(SOURCE, `select count(*) from ${TABLE}`);
     await eventually(async () => expect(await rowsOnCopy()).to.be.greaterThan(Number(before)));
   }
 
-  /** The declared primary is another one by then. */
+  /** Waits for a stable cluster, whose primary may differ from the declared one. */
   const settled = async (isSo: (status: Status) => boolean): Promise<Status> =>
     await deployment.until(
       SOURCE,
@@ -124,14 +124,14 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
   for (let round = 1; round <= ROUNDS; round += 1) {
     it(`goes on after switchovers and a lost primary, round ${round} of ${ROUNDS}`, async () => {
       for (const server of ['pg2', 'pg3']) {
-        // After the round before it may be primary already.
+        // The previous round may already have promoted this server.
         if ((await deployment.status(SOURCE))?.primary !== server) {
           await deployment.mustPgswarm('promote', SOURCE, server, '--yes', '--wait', '120');
         }
         await settled(({ primary }) => primary === server);
         await untilFollowing();
       }
-      // A server that was primary a moment ago needs its time.
+      // A recently demoted server needs time to synchronize the slot.
       for (const server of ['pg1', 'pg2']) {
         await eventually(async () => expect(await copiesOn(server)).to.equal('1'));
       }

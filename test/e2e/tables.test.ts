@@ -1,6 +1,6 @@
 /**
- * One table that follows another cluster, under a client that writes: both clusters change their primary, and
- * in the end both have the same rows.
+ * Tests logical replication between two clusters under write load. Both clusters change their
+ * primary and must end up with the same rows.
  */
 import { expect } from 'chai';
 import { type Status } from '../../src/core/status';
@@ -14,7 +14,7 @@ const SECRET = 'shop-copy';
 const PUBLISHER = 'shop';
 const SUBSCRIBER = 'reports';
 const PORT = 5461;
-/** Where the primary of each is in the end, nobody else's is. */
+/** The two primaries end up on different nodes, so that killing a node affects only one of them. */
 const NODES = { [PUBLISHER]: ['n1', 'n2'], [SUBSCRIBER]: ['n3', 'n1'] } as const;
 const TABLE =
   'create table orders (run text, id integer, at timestamptz not null default clock_timestamp(), primary key (run, id))';
@@ -148,7 +148,7 @@ ${more}`;
     const lost = "select count(*) from orders where run = 'lost'";
     await withoutReplication('pg1', async () => {
       await deployment.sql(PUBLISHER, "insert into orders select 'lost', generate_series(1, 100)");
-      // The publisher does not send again what was confirmed.
+      // The publisher does not resend confirmed changes.
       const end = await deployment.asSuperuser(PUBLISHER, 'pg2', 'select pg_current_wal_lsn()');
       const confirmed = `select bool_and(confirmed_flush_lsn >= '${end}') from pg_replication_slots where slot_type = 'logical' and not temporary`;
       await waitFor('the subscriber to confirm the rows', 60_000, async () =>
@@ -179,7 +179,7 @@ ${more}`;
     );
   });
 
-  /** The subscriber's standby hears nothing of its primary meanwhile. */
+  /** Runs `act` while the subscriber's standby is disconnected from its primary. */
   async function withoutReplication(standby: string, act: () => Promise<void>): Promise<void> {
     const [container] = await deployment.containers(`pgswarm-${SUBSCRIBER}-${standby}`);
     const change = async (how: '-I' | '-D'): Promise<void> => {

@@ -1,4 +1,4 @@
-/** Types the commands of the pages as they are printed, on the tutorial's cluster. */
+/** Runs commands from the documentation against the tutorial's cluster. */
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,30 +9,30 @@ export const CLUSTER = 'orders';
 export const PAIR = 'examples/pair.yaml';
 const RESTORED = 'examples/restored.yaml';
 
-/** It goes on until it is ended. */
+/** Matches commands that run until interrupted. */
 const FOLLOWS = / --watch\b| -f --tail/;
 const ENDED_BY_TIMEOUT = 124;
-/** What the page warns of: refused in these words when the cluster is well, unless a write is on its way. */
+/** The errors that these commands may legitimately produce on a healthy cluster. */
 const REFUSALS: Readonly<Record<string, RegExp>> = {
   'pgswarm load orders 20261121T050000Z --database app': /exists/,
   'pgswarm promote orders pg1': /is the primary of orders already/,
   'pgswarm promote orders pg2 --accept-data-loss': /Nothing has to be lost/,
   'pgswarm promote orders pg2 --primary-is-dead --yes': /pg1 is not dead/,
 };
-/** A dump is being copied to the primary; operators are being restarted; a server is being cloned. */
+/** Temporary errors while a dump is copied, the operators restart or a server is cloned. */
 const PASSING =
   /and not on the primary|No operator leads|the web page is not served|has no data yet/;
-/** What the pages could not know or have, and what people are asked. */
+/** Shell functions that stand in for the programs used in the documentation. */
 const SHELL = `
   pgswarm() { node "${ROOT}/dist/main.js" "$@"; }
   xdg-open() { test -n "$1"; }
   export -f pgswarm
 `;
-/** People are asked whether they mean it. */
+/** Matches commands that prompt for confirmation. */
 const ASKS = /^pgswarm (delete|load|promote|reclone|restore) (?!.*--yes)/;
 
 export class Terminal {
-  /** A time between two writes, the transaction of the first one, and a dump. */
+  /** Values for the examples: a time between two writes, the first write's XID, and a dump ID. */
   readonly known = { moment: '', xid: '', dump: '' };
   readonly #deployment: Deployment;
   #pair = '';
@@ -43,7 +43,7 @@ export class Terminal {
     this.declare('pg1');
   }
 
-  /** The file of the pair, as edited by a user. `more`: of the spec. */
+  /** Writes the cluster file with the given primary and extra spec fields. */
   declare(primary: string, more = ''): void {
     const text = readFileSync(join(ROOT, PAIR), 'utf8');
     const declared = text.replace('primary: pg1', `primary: ${primary}`);
@@ -85,7 +85,7 @@ export class Terminal {
     return stdout;
   }
 
-  /** Points to which a restore can lead, and a file with one of them. */
+  /** Creates recovery targets and a cluster file that restores to one of them. */
   async remember(): Promise<void> {
     const write = 'insert into marks values (1) returning pg_current_xact_id()';
     this.known.xid = await this.#deployment.sql(CLUSTER, write);

@@ -1,4 +1,4 @@
-/** The tutorial, typed as it is printed, from its beginning to its end. */
+/** Runs the commands of the tutorial from start to finish. */
 import { expect } from 'chai';
 import { type Status } from '../../src/core/status';
 import { isSettled } from '../matrix/cluster';
@@ -6,7 +6,7 @@ import { readPage, shellLines } from '../support/doc-pages';
 import { Deployment } from './deployment';
 import { CLUSTER, PAIR, Terminal } from './terminal';
 
-/** Headings with the lines of the blocks below them. */
+/** The tutorial's headings, each with its shell commands. */
 const sections = readPage('docs/manual/tutorial.md')
   .split(/^## /m)
   .slice(1)
@@ -27,10 +27,12 @@ describe('the tutorial', function () {
     await deployment.clear();
   });
 
-  /** What whoever watches waits to see: first that pg1 has taken over, then that pg2 is back. */
+  /** The states that the reader waits for: pg1 is promoted, then pg2 rejoins. */
   const sights = [({ primary }: Status) => primary === 'pg1', isSettled];
 
-  /** The node that is lost may have led the Swarm: then nobody answers for a while. */
+  /**
+   * If the lost node was the Swarm leader, the status is unavailable until a new one is elected.
+   */
   async function watch(): Promise<void> {
     const sight = sights.shift()!;
     const see = (): Promise<Status> => deployment.until(CLUSTER, 'what the tutorial tells', sight);

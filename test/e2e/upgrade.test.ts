@@ -73,7 +73,7 @@ function testUpgrade(release: Release): void {
     return text.trim().split('\n');
   };
   const all = (image: string): readonly string[] => SERVERS.map(() => image);
-  /** What a client has noticed of it: how long depends on what the machine has to do besides. */
+  /** Runs `act` and logs the write downtime, which depends too much on machine load to assert. */
   const under = async (what: string, act: () => Promise<unknown>): Promise<void> => {
     const sinceMs = writer.now();
     await act();

@@ -1,4 +1,4 @@
-/** The operator follows a folder of cluster files: the primary is changed by saving a file. */
+/** Tests that the operator watches a directory and switches over when a cluster file is saved. */
 import { expect } from 'chai';
 import { Deployment } from './deployment';
 import { describeInTurn } from '../support/turns';
@@ -46,7 +46,7 @@ describeInTurn(2, 'an operator that watches a folder', function () {
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
   });
 
-  /** Saves the file on one manager as an editor does: a new file takes the place of the old one. */
+  /** Saves the file on one manager by atomic rename, as editors do. */
   async function save(node: string, text: string): Promise<void> {
     const script = `mkdir -p ${FOLDER} && cat > ${FILE}.new && mv ${FILE}.new ${FILE}`;
     const { code, stderr } = await deployment.lab.exec(node, ['sh', '-c', script], { input: text });

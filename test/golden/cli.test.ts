@@ -1,6 +1,6 @@
 /**
- * What people see: a command, a line, and everything that it prints. `UPDATE_GOLDEN=1` records
- * anew; the difference is then for a person to read.
+ * Compares CLI output with recorded transcripts. Set `UPDATE_GOLDEN=1` to regenerate them, then
+ * review the diff.
  */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,19 +30,21 @@ function specOf(file: string): Spec {
 
 const pair = (): Situation => running(specOf('examples/pair.yaml'));
 
-/** Nobody has heard of one server. */
+/** Removes the report of one server. */
 function without(situation: Situation, server: string): Situation {
   const { [server]: _, ...reports } = situation.observation.reports;
   return { ...situation, observation: { ...situation.observation, reports } };
 }
 
-/** A cluster whose operator and instances do what is asked for, while the command waits. */
+/**
+ * Creates a world in which the operator and instance managers make progress while a command waits.
+ */
 const living = async (situation: Situation): Promise<World> => ({
   ...(await world(situation)),
   acts,
 });
 
-/** The primary was last heard a while ago, ahead of the standby by more than may be lost. */
+/** The primary has stopped reporting, and the standby lags by more than `failover.maxLag`. */
 function primaryGone(): Situation {
   const spec = specOf('examples/pair.yaml');
   const situation = running({ ...spec, failover: { ...spec.failover, lagBytesMax: 1024 } });
@@ -229,7 +231,7 @@ async function transcribe({ world: make, commands }: Transcript): Promise<string
   return parts.join('\n');
 }
 
-/** Progress lines begin with the time since the start, which is the machine's and not ours. */
+/** Normalizes the elapsed time in progress lines, which depends on the machine. */
 const timeless = (text: string): string => text.replaceAll(/^ +\d+\.\d s {2}/gm, '  0.0 s  ');
 
 describe('transcripts of the command line', () => {

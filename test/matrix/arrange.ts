@@ -1,4 +1,4 @@
-/** Brings the leaders and the primary to where a cell wants them, by orderly means where possible. */
+/** Moves the leaders and the primary to the nodes that a cell requires, gracefully if possible. */
 import { type ClusterState } from '../../src/core/state';
 import { stateRecordName } from '../../src/core/names';
 import { LEAD_LABEL } from '../../src/core/failover/swarm-lead';
@@ -10,12 +10,12 @@ import { look, swarmLeader, type Scene } from './scene';
 const triesMax = 8;
 const armedMaxMs = 60_000;
 const leaderMaxMs = 60_000;
-/** Operators move the lead when all has been quiet for half a minute, once they have started themselves. */
+/** The operators move Swarm leadership only after startup and 30 s of stability. */
 const leadMovedMaxMs = 180_000;
 
-/** A settled and armed cluster, arranged as the cell wants it. */
+/** Arranges the cluster for a cell and waits until it is stable and ready for failover. */
 export async function arrange(cluster: MatrixCluster, cell: Cell): Promise<Scene> {
-  // With it the lead would not stay where other cells want it.
+  // The operators would otherwise move the Swarm leader away from the required node.
   await cluster.deployment.letMoveSwarmLead(false);
   for (let tries = 1; tries <= triesMax; tries += 1) {
     const status = await cluster.settled();
@@ -29,7 +29,7 @@ export async function arrange(cluster: MatrixCluster, cell: Cell): Promise<Scene
   throw new Error(`${cell.name}: the leaders could not be brought to where they are wanted`);
 }
 
-/** Does one thing towards the arrangement; null when nothing is left to do. */
+/** Performs one step of the arrangement. Returns null if the arrangement is complete. */
 async function rearrange(
   cluster: MatrixCluster,
   { leaders = {} }: Cell,
@@ -64,7 +64,7 @@ const fits = (
     return wanted === undefined || (wanted !== 'elsewhere') === (nodes[which] === node);
   });
 
-/** The operators take the lead away from the primary's node, however recently they have done so before. */
+/** Makes the operators move the Swarm leader off the primary's node, bypassing their cooldown. */
 async function leadMoved({ deployment }: MatrixCluster): Promise<void> {
   const { lab } = deployment;
   const before = await swarmLeader(lab);
@@ -79,7 +79,7 @@ async function leadMoved({ deployment }: MatrixCluster): Promise<void> {
   });
 }
 
-/** A node that is demoted hands the leadership on. */
+/** Demotes the Swarm leader temporarily to force a leadership transfer. */
 async function deposeSwarmLeader({ deployment }: MatrixCluster, leader: string): Promise<void> {
   await deployment.docker(['node', 'demote', leader]);
   await waitFor('another node to lead the Swarm', leaderMaxMs, async () =>
@@ -89,7 +89,7 @@ async function deposeSwarmLeader({ deployment }: MatrixCluster, leader: string):
   await deployment.lab.repair();
 }
 
-/** Every standby may be promoted, and with synchronous replication stands for what is committed. */
+/** Waits until every standby is eligible for failover and, if configured, synchronous. */
 async function armed({ deployment, shape }: MatrixCluster): Promise<void> {
   await waitFor('every standby to be a safe candidate', armedMaxMs, async () => {
     const state = await deployment.record<ClusterState>(stateRecordName(CLUSTER));

@@ -1,4 +1,4 @@
-/** The fault matrix as data: what happens, for how long, and what must come of it. */
+/** Defines the fault matrix: each fault, its duration and the expected outcome. */
 import { type Shape } from './cluster';
 import * as faults from './faults';
 import { type Fault } from './faults';
@@ -6,44 +6,44 @@ import { killedWhilePromoting, killedWhileStopping, laggingStandby } from './com
 
 export interface Cell {
   readonly name: string;
-  /** In words, for tables. */
+  /** The label used in result tables. */
   readonly title: string;
   readonly fault: Fault;
   /**
-   * When the fault is ended: as soon as another server has been primary for a moment, as soon as
-   * anybody accepts writes again, or after so many milliseconds.
+   * When to end the fault: shortly after a different server becomes primary, as soon as writes
+   * resume, or after a number of milliseconds.
    */
   readonly until: 'moved' | 'written' | number;
   readonly primary: 'moves' | 'stays' | 'either';
-  /** Of the median write gap; null: no target. */
+  /** The target for the median write downtime, or null if there is none. */
   readonly gapTargetMs: number | null;
-  /** Where the leaders are before, as seen from the primary's node; anywhere without it. */
+  /** The required placement of the leaders relative to the primary's node, if any. */
   readonly leaders?: Leaders;
-  /** What the cluster must be like; a cell is left out where it does not fit. */
+  /** The required cluster configuration. The cell is skipped for incompatible configurations. */
   readonly needs?: Partial<Shape>;
-  /** Redundancy is back so soon: see `Result.backMs`. */
+  /** The time limit for restoring redundancy. See `Result.backMs`. */
   readonly backTargetMs?: number;
   /**
-   * A frozen backend may acknowledge when it is thawed, before anybody can kill it: for so long. With
-   * synchronous replication only what was sent before, and is on the new primary, too.
+   * How long a thawed backend may acknowledge writes before it is killed. With synchronous
+   * replication, this covers only earlier writes that the new primary also has.
    */
   readonly lateMsMax?: number;
 }
 
 export interface Leaders {
-  /** `moved`: it was here, and the operators have moved it away. */
+  /** `moved` means that the operators have moved the leader off the primary's node. */
   readonly swarm?: 'here' | 'elsewhere' | 'moved';
   readonly operator?: 'here' | 'elsewhere';
 }
 
 export const backTargetMs = 15_000;
 /**
- * A node that comes back is no node before Swarm has taken it in again: Raft may elect anew, and its
- * overlay networks learn the names on them at Docker's next full exchange, which comes every 30 s.
+ * A returning node must first rejoin the Swarm. This may involve a Raft election, and overlay
+ * network names are only restored by Docker's next bulk sync, which runs every 30 s.
  */
 const afterReturnMs = 60_000;
 const leaseGapMs = 6000;
-/** Raft's election was measured at 14 to 20 s; three seconds more. */
+/** Raft elections were measured at 14 to 20 s. This adds a margin of 3 s. */
 const electionGapMs = 23_000;
 const exitGapMs = 1500;
 const elsewhere: Leaders = { swarm: 'elsewhere', operator: 'elsewhere' };
@@ -78,7 +78,7 @@ const processes: readonly Cell[] = [
     title: 'container SIGKILL',
     fault: faults.killContainer,
     until: 'written',
-    // A leader that has just taken over knows of no lease that it could see end: the new container may be first.
+    // A new leading operator must wait out any unknown lease, so the old primary may restart first.
     primary: 'either',
     gapTargetMs: exitGapMs,
   },
@@ -152,7 +152,7 @@ const nodes: readonly Cell[] = [
     fault: faults.killOtherNodes,
     until: 12_000,
     primary: 'either',
-    // Raft elects, and both agents register anew: up to 85 s before Swarm starts a container there.
+    // The Raft election and agent registration can delay container startup by up to 85 s.
     backTargetMs: 2 * afterReturnMs,
     gapTargetMs: null,
   },
@@ -287,7 +287,7 @@ const compound: readonly Cell[] = [
     name: 'container-and-leader-kill',
     title: 'container and the leading operator SIGKILL at once',
     fault: faults.killContainerAndLeader,
-    // Who is there first: the old primary's new container, or a leader that can replace it.
+    // The old primary's new container races against the new leading operator.
     until: 'written',
     primary: 'either',
     gapTargetMs: null,
@@ -319,7 +319,7 @@ export const CELLS: readonly Cell[] = [
   ...compound,
 ];
 
-/** The cells of these names, in this order; an unknown name is an error that lists them all. */
+/** Returns the named cells in order. Throws for an unknown name. */
 export function cellsNamed(names: readonly string[]): Cell[] {
   return names.map((name) => {
     const cell = CELLS.find((each) => each.name === name);
@@ -328,7 +328,7 @@ export function cellsNamed(names: readonly string[]): Cell[] {
   });
 }
 
-/** The shape in which a cell runs when this one is asked for; null where it does not fit. */
+/** Adapts the requested configuration to a cell. Returns null if they are incompatible. */
 export function shapeFor({ needs = {} }: Cell, asked: Shape): Shape | null {
   if (needs.sync !== undefined && needs.sync !== asked.sync) return null;
   if (needs.servers !== undefined && needs.servers !== asked.servers) return null;

@@ -1,4 +1,4 @@
-/** The cluster that the faults of the matrix happen to. */
+/** The cluster under test in the fault matrix. */
 import { type Status } from '../../src/core/status';
 import { type Client } from 'pg';
 import { pause } from '../lab/shell';
@@ -6,12 +6,12 @@ import { type Deployment } from '../e2e/deployment';
 import { parseLibpqUri } from '../support/libpq-uri';
 import { raceForSession } from '../support/race';
 
-/** What a cell may ask for. */
+/** The cluster configuration for a cell. */
 export interface Shape {
   readonly servers: 2 | 3;
-  /** `required`: any one standby has every acknowledged commit. */
+  /** With `required`, every acknowledged commit is on at least one standby. */
   readonly sync: 'none' | 'preferred' | 'required';
-  /** The data volume of the first server has only so much room. */
+  /** The size limit for the first server's data volume. */
   readonly smallVolumeMb?: number;
 }
 
@@ -27,7 +27,7 @@ const port = 5450;
 const settledMaxMs = 180_000;
 const pollMs = 50;
 const incarnationMaxMs = 10_000;
-/** On a busy machine a session takes a while to begin; whoever gives up earlier keeps it busy. */
+/** Connecting is slow on a busy machine, and a shorter timeout would add load through retries. */
 const askMaxMs = 3000;
 
 /** A declared server; its node is known before anything runs. */
@@ -39,7 +39,7 @@ export interface Place {
 export class MatrixCluster {
   readonly deployment: Deployment;
   readonly shape: Shape;
-  /** Follows the primary. */
+  /** A connection URI that always selects the current primary. */
   readonly uri: string;
 
   private constructor(deployment: Deployment, shape: Shape, uri: string) {
@@ -48,19 +48,19 @@ export class MatrixCluster {
     this.uri = uri;
   }
 
-  /** Makes a new cluster of this shape and waits until it is complete. */
+  /** Creates a cluster with this configuration and waits until all servers are running. */
   static async create(deployment: Deployment, shape: Shape): Promise<MatrixCluster> {
     await MatrixCluster.remove(deployment);
     if (shape.smallVolumeMb !== undefined) await limitVolumes(deployment, shape.smallVolumeMb);
     const file = deployment.file(`${CLUSTER}.yaml`, specOf(shape));
     await deployment.mustPgswarm('apply', '-f', file);
-    // Small volumes are never in order.
+    // Do not wait for Ready, because small volumes always cause a disk space warning.
     await deployment.until(
       CLUSTER,
       'a complete cluster with pg1 as primary',
       (status) => status.primary === 'pg1' && isSettled(status),
     );
-    // Who streams is for members of this role to see.
+    // The client needs this role to read `pg_stat_replication`.
     await deployment.asSuperuser(CLUSTER, 'pg1', 'grant pg_monitor to app');
     const uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
     return new MatrixCluster(deployment, shape, uri);
@@ -84,7 +84,7 @@ export class MatrixCluster {
     return this.#until('a settled cluster', isSettled);
   }
 
-  /** Moves the role of primary by a switchover. */
+  /** Switches over to `server` and waits until the cluster is stable. */
   async moveTo(server: string): Promise<void> {
     if ((await this.settled()).primary === server) return;
     await this.deployment.mustPgswarm('promote', CLUSTER, server, '--yes', '--wait', '120');
@@ -94,20 +94,20 @@ export class MatrixCluster {
     );
   }
 
-  /** The same, to be disturbed: whether it works is not asked. */
+  /** Starts a switchover that a fault will interrupt, and ignores its result. */
   promote(server: string): void {
     void this.deployment.pgswarm('promote', CLUSTER, server, '--yes').catch(() => undefined);
   }
 
-  /** What the primary is until it is started again or another one takes its place. */
+  /** Returns an identifier that changes whenever the primary restarts or is replaced. */
   incarnation(): Promise<string> {
     return this.#ask(AbortSignal.timeout(incarnationMaxMs), incarnationOf);
   }
 
   /**
-   * Resolves when every standby streams from the present primary and has replayed what that one had
-   * written when this was asked; a primary that is still what it was before does not count. Asked
-   * over SQL, since the status costs processor time.
+   * Waits until every standby streams from the current primary and has replayed its current LSN. A
+   * primary whose incarnation equals `before` does not count. Uses SQL because polling the status
+   * costs more CPU.
    */
   async redundant(timeoutMs: number, before: string | null = null): Promise<number> {
     const signal = AbortSignal.timeout(timeoutMs);
@@ -123,12 +123,12 @@ export class MatrixCluster {
     }
   }
 
-  /** Also while no manager answers: that is what some faults are about. */
+  /** Waits for a status, tolerating faults that make all managers unreachable. */
   async #until(what: string, isReached: (status: Status) => boolean): Promise<Status> {
     return await this.deployment.until(CLUSTER, what, isReached, settledMaxMs);
   }
 
-  /** With one session on one primary; fails when that one ends. */
+  /** Polls over a single session, and fails if that session ends. */
   async #streamed(client: Client, before: string | null, signal: AbortSignal): Promise<number> {
     if ((await incarnationOf(client)) === before) throw new Error('still as before');
     const { rows } = await client.query<{ lsn: string }>('select pg_current_wal_flush_lsn() lsn');
@@ -142,7 +142,7 @@ export class MatrixCluster {
     }
   }
 
-  /** Asks whoever accepts writes. */
+  /** Runs a query on the server that currently accepts writes. */
   async #ask<T>(signal: AbortSignal, question: (client: Client) => Promise<T>): Promise<T> {
     const patience = { connectTimeoutMs: askMaxMs, answerTimeoutMs: askMaxMs, retryMs: pollMs };
     const session = await raceForSession(parseLibpqUri(this.uri), { ...patience, signal });
@@ -162,7 +162,9 @@ async function incarnationOf(client: Client): Promise<string> {
   return rows[0]?.incarnation ?? '';
 }
 
-/** Not the phase: after a failover the primary is not the declared one, and that is in order. */
+/**
+ * Accepts the Degraded phase, because the primary differs from the declared one after a failover.
+ */
 export const isSettled = ({ phase, primary, servers }: Status): boolean =>
   ['Ready', 'Degraded'].includes(phase) &&
   servers.every(({ name, role, state }) =>
@@ -196,12 +198,12 @@ ${sync === 'none' ? '' : `  replication: ${synchronous}\n`}  failover: { mode: a
 `;
 }
 
-/** Where the small volumes of pg1 are on its node, for those who fill them. */
+/** The host paths of pg1's small volumes, used by the disk-full faults. */
 export const smallVolume = '/var/lib/docker/small-data';
 export const smallArchive = '/var/lib/docker/small-archive';
 const smallArchiveMb = 16;
 
-/** File systems of their own for the volumes of pg1: what fills them fills nothing else. */
+/** Puts pg1's volumes on separate file systems, so that filling them affects nothing else. */
 async function limitVolumes({ lab }: Deployment, sizeMb: number): Promise<void> {
   const script = `
     limit() {
@@ -215,7 +217,7 @@ async function limitVolumes({ lab }: Deployment, sizeMb: number): Promise<void> 
   if (code !== 0) throw new Error(`no small volumes on n1: ${stderr}`);
 }
 
-/** Without an error when there are none. */
+/** Unmounts the small volumes, if they exist. */
 async function releaseVolumes({ lab }: Deployment): Promise<void> {
   await lab.exec('n1', ['umount', smallVolume, smallArchive]);
 }

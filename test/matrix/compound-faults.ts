@@ -1,10 +1,10 @@
-/** Faults that need something else to be under way, or out of order, before. */
+/** Faults that occur during another operation or on top of another failure. */
 import { serviceName } from '../../src/core/names';
 import { CLUSTER } from './cluster';
 import { inNode, killContainer, stopReplication, type Fault } from './faults';
 import { type Actor, type Scene } from './scene';
 
-/** `failover.maxLag` unless the spec says otherwise. */
+/** The default of `failover.maxLag`. */
 const lagBytesMax = 16 * 1024 * 1024;
 const FILLER = 'create table filler as select generate_series(1, 600000) n';
 const settingsFile = '/var/lib/pgswarm/data/pgdata/postgresql.auto.conf';
@@ -16,7 +16,7 @@ export const laggingStandby: Fault = async (scene) => {
   const { deployment } = scene.cluster;
   const heal = await stopReplication(scene);
   await deployment.sql(CLUSTER, FILLER);
-  // Only what the primary has reported can be known of it once it is dead.
+  // The primary must report its LSN before it is killed, or the operator cannot know the lag.
   await deployment.until(CLUSTER, 'a lag that is known', ({ servers }) =>
     servers.every(({ name, lagBytes }) => name === primary.server || (lagBytes ?? 0) > lagBytesMax),
   );
@@ -27,7 +27,7 @@ export const laggingStandby: Fault = async (scene) => {
   };
 };
 
-/** The target of a switchover does not replay the end, and the old primary's container dies. */
+/** Kills the old primary while a switchover waits for the target to replay the remaining WAL. */
 export const killedWhileStopping: Fault = async (scene) => {
   const { deployment } = scene.cluster;
   const target = targetOf(scene);
@@ -38,7 +38,7 @@ export const killedWhileStopping: Fault = async (scene) => {
   return release;
 };
 
-/** The end of the target's recovery is slow, and its container dies in it. */
+/** Slows down the target's promotion and kills its container during it. */
 export const killedWhilePromoting: Fault = async (scene) => {
   const { deployment } = scene.cluster;
   const target = targetOf(scene);
@@ -48,7 +48,7 @@ export const killedWhilePromoting: Fault = async (scene) => {
   await deployment.asSuperuser(CLUSTER, target.server, 'select pg_reload_conf()');
   scene.cluster.promote(target.server);
   await deployment.untilPhase(CLUSTER, 'promoting');
-  // What was copied dies with the container; the line is taken out where the volume is.
+  // The saved settings file is lost with the container, so remove the line directly on the volume.
   const script = `docker kill ${target.container}
     volume=$(docker volume inspect -f '{{.Mountpoint}}' pgswarm.${CLUSTER}.${target.server}.data)
     sed -i '/recovery_end_command/d' $volume/pgdata/postgresql.auto.conf`;

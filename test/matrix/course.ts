@@ -1,4 +1,4 @@
-/** The course of one fault: broken, lasting, healed, redundant again, settled; and its times. */
+/** Injects one fault, repairs it, waits for recovery and records the time of each stage. */
 import { messageOf } from '../../src/core/errors';
 import { pause } from '../lab/shell';
 import { type WritingClient } from '../support/client';
@@ -13,12 +13,12 @@ const settleWrites = 50;
 const movedMaxMs = 60_000;
 const writtenMaxMs = 90_000;
 const backMaxMs = 120_000;
-/** The new primary is left alone so long before the fault is ended. */
+/** How long the new primary runs before the fault is repaired. */
 const afterMoveMs = 2000;
 
 type Moment = 'broken' | 'injected' | 'healing' | 'healed' | 'streaming' | 'end';
 
-/** What happened when, as far as it came. */
+/** The times of the stages that were reached. */
 export interface Course {
   readonly marks: Mark[];
   readonly at: Partial<Record<Moment, number>>;
@@ -27,7 +27,7 @@ export interface Course {
   isSettled: boolean;
 }
 
-/** Does it all, under a client that writes; whatever goes wrong, the fault is ended. */
+/** Runs a fault under write load. The fault is repaired even if a step fails. */
 export async function breakAndHeal(
   scene: Scene,
   cell: Cell,
@@ -62,7 +62,7 @@ export async function breakAndHeal(
   await trying(async () => {
     const before = heal === null ? incarnation : null;
     await cluster.redundant(backMaxMs, before).catch(async (error: unknown) => {
-      // Then the node has not been healed before now.
+      // If Docker had to be restarted on a node, the repair time starts now.
       if (!(await scene.lab.restartAbsent())) throw error;
       mark('healing', 'healing: Docker had not come back on every node');
       await cluster.redundant(backMaxMs, before);
@@ -70,7 +70,7 @@ export async function breakAndHeal(
     mark('streaming', 'every standby streams');
     await client.waitForWrites(settleWrites);
   });
-  // What the fault has left behind must not be taken for the next one's work.
+  // Clean up, so that leftover damage is not attributed to the next fault.
   if (course.hasHealing || course.problems.length > 0) await scene.lab.repair();
   await trying(async () => {
     await cluster.settled();
@@ -80,7 +80,7 @@ export async function breakAndHeal(
   return course;
 }
 
-/** A gap at the healing is told apart only where somebody wrote while the fault lasted. */
+/** Downtime during the repair is reported separately only if writes succeeded during the fault. */
 export function timesOf(
   course: Course,
   client: WritingClient,
@@ -97,8 +97,8 @@ export function timesOf(
 }
 
 /**
- * A node that is switched on is part of the way back; what was killed is dead at once, though it may have
- * taken a while to get to where it was to be killed.
+ * Returns the recovery period. It starts when the repair starts, so it includes booting a node. For
+ * a fault without a repair, it starts once the fault has been injected.
  */
 export function wayBack({ at, hasHealing }: Course): Span | null {
   const fromMs = hasHealing ? at.healing : at.injected;
@@ -106,7 +106,7 @@ export function wayBack({ at, hasHealing }: Course): Span | null {
   return { fromMs, untilMs: at.streaming };
 }
 
-/** Resolves when the fault has lasted as long as the cell says. */
+/** Waits for the fault duration that the cell specifies. */
 async function lasting(
   { until }: Cell,
   { client, primary, injectedMs }: { client: WritingClient; primary: string; injectedMs: number },

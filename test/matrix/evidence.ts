@@ -1,4 +1,4 @@
-/** What explains a repetition that went wrong: every log line around the fault, in one order. */
+/** Collects all logs around a fault in chronological order, for diagnosing a failed repetition. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { OPERATOR_SERVICE, serviceName, stateRecordName } from '../../src/core/names';
@@ -12,7 +12,7 @@ export interface Mark {
 }
 
 const beforeMs = 10_000;
-/** What servers say to clients that knock too early. */
+/** Matches the errors logged for clients that connect while PostgreSQL is unavailable. */
 const NOISE = /"client backend".*the database system is/;
 
 /** Writes the logs since shortly before the first mark; returns the file. */
@@ -60,6 +60,6 @@ async function linesOf(lab: Lab, node: string, service: string, since: string): 
   return stdout.split('\n').filter((line) => line !== '' && !NOISE.test(line));
 }
 
-/** Of a moment on the clock of `performance.now()`. */
+/** Converts a `performance.now()` value to an ISO 8601 timestamp. */
 export const wallClock = (atMs: number): string =>
   new Date(Date.now() - performance.now() + atMs).toISOString();

@@ -1,6 +1,6 @@
 /**
- * Everything that goes wrong in the matrix, one function each. A fault begins when the function is
- * called; what it returns ends it. Null: there is nothing to end, what was killed is dead.
+ * The faults of the matrix. Each function injects a fault and returns a function that repairs it,
+ * or null if no repair is needed.
  */
 import { type Lab } from '../lab/lab';
 import { waitFor } from '../lab/shell';
@@ -12,27 +12,27 @@ export type Heal = () => Promise<void>;
 export type Fault = (scene: Scene) => Promise<Heal | null>;
 
 const swarmPort = 2377;
-/** A slow disk: so many writes a second. */
+/** The write IOPS limit of a slow disk. */
 const writesPerSecond = 15;
 
 // ── processes and containers ─────────────────────────────────────────────────────────────────
 
-/** Only the first process of PostgreSQL: its children live a little longer. */
+/** Kills only the postmaster. Its child processes survive briefly. */
 export const killPostmaster: Fault = async ({ lab, primary }) => {
   await signal(lab, primary.node, 'KILL', primary.postmasterPid);
   return null;
 };
 
-/** Only the instance manager: neither PostgreSQL nor the guard. */
+/** Kills only the instance manager, not PostgreSQL or the guard. */
 export const killManager: Fault = async ({ lab, primary }) => {
   await signal(lab, primary.node, 'KILL', primary.managerPid);
   return null;
 };
 
-/** The instance manager hangs, and PostgreSQL and the guard live. */
+/** Suspends the instance manager while PostgreSQL and the guard keep running. */
 export const freezeManager: Fault = async ({ lab, primary: { node, managerPid } }) => {
   await signal(lab, node, 'STOP', managerPid);
-  // By then the guard may have ended it: then there is nothing to wake.
+  // Ignore a failure, because the guard may already have killed the process.
   return async () => {
     await lab.exec(node, ['kill', '-CONT', String(managerPid)]);
   };
@@ -43,7 +43,7 @@ export const killContainer: Fault = async ({ lab, primary }) => {
   return null;
 };
 
-/** All operators, again and again: Swarm starts a new one some seconds after each end. */
+/** Kills all operators repeatedly, because Swarm restarts them within seconds. */
 export const killOperators: Fault = ({ lab }) => {
   let isOver = false;
   const name = `label=com.docker.swarm.service.name=${OPERATOR_SERVICE}`;
@@ -60,7 +60,7 @@ export const killOperators: Fault = ({ lab }) => {
   });
 };
 
-/** The primary's container and the operator that leads, at once. */
+/** Kills the primary's container and the leading operator simultaneously. */
 export const killContainerAndLeader: Fault = async (scene) => {
   const name = `label=com.docker.swarm.service.name=${OPERATOR_SERVICE}`;
   const script = `docker kill $(docker ps -q --filter ${name})`;
@@ -75,7 +75,7 @@ export const killNode: Fault = async ({ lab, primary: { node } }) => {
   return () => lab.start(node);
 };
 
-/** A standby's, since every node of three has a server. */
+/** Kills the Swarm leader, which hosts a standby in a cluster of three servers. */
 export const killSwarmLeader: Fault = async ({ lab, swarmLeader }) => {
   await lab.kill(swarmLeader);
   return () => lab.start(swarmLeader);
@@ -86,7 +86,7 @@ export const freezeNode: Fault = async ({ lab, primary: { node } }) => {
   return () => lab.thaw(node);
 };
 
-/** Every node but the primary's: no standby, and no majority of managers. */
+/** Kills all nodes except the primary's, which removes all standbys and quorum. */
 export const killOtherNodes: Fault = async ({ lab, otherNodes }) => {
   await Promise.all(otherNodes.map((node) => lab.kill(node)));
   return async () => {
@@ -96,7 +96,7 @@ export const killOtherNodes: Fault = async ({ lab, otherNodes }) => {
 
 // ── cables ───────────────────────────────────────────────────────────────────────────────────
 
-/** The cable is pulled: nobody reaches the primary's node, its clients neither. */
+/** Disconnects the primary's node from all other nodes and from clients. */
 export const cutNode: Fault = async ({ lab, primary: { node } }) => {
   await lab.cut(node);
   return () => lab.heal(node);
@@ -106,30 +106,30 @@ export const cutNode: Fault = async ({ lab, primary: { node } }) => {
 export const cutFromNodes: Fault = ({ lab, primary, otherNodes }) =>
   cutAll(lab, primary.node, otherNodes, async (other) => lab.cut(primary.node, { from: other }));
 
-/** What the primary's node sends to the others is lost; it hears them. */
+/** Drops packets from the primary's node to the other nodes, in that direction only. */
 export const cutOutgoing: Fault = ({ lab, primary, otherNodes }) =>
   cutAll(lab, primary.node, otherNodes, (other) =>
     lab.cut(primary.node, { from: other, oneWay: true }),
   );
 
-/** What the others send to the primary's node is lost; they hear it. */
+/** Drops packets from the other nodes to the primary's node, in that direction only. */
 export const cutIncoming: Fault = ({ lab, primary, otherNodes }) =>
   cutAll(lab, primary.node, otherNodes, (other) =>
     lab.cut(other, { from: primary.node, oneWay: true }),
   );
 
-/** The primary reaches no operator; everything else goes on. */
+/** Disconnects the primary from the operators only. */
 export const cutFromOperators: Fault = ({ lab, primary }) =>
   filter(lab, primary, [
     `OUTPUT -p tcp --dport ${OPERATOR_PORT}`,
     `INPUT -p tcp --sport ${OPERATOR_PORT}`,
   ]);
 
-/** The primary reaches no standby, and no standby the primary; the operators reach both. */
+/** Disconnects the primary from its standbys. The operators can still reach all servers. */
 export const cutFromStandbys: Fault = ({ lab, primary, standbys }) =>
   filter(lab, primary, bothWays(standbys.flatMap(({ addresses }) => addresses)));
 
-/** Neither an operator nor a standby: the primary is alone, with its clients. */
+/** Disconnects the primary from the operators and standbys, but not from clients. */
 export const cutFromOperatorsAndStandbys: Fault = async (scene) => {
   const heals = await Promise.all([cutFromOperators(scene), cutFromStandbys(scene)]);
   return async () => {
@@ -137,7 +137,7 @@ export const cutFromOperatorsAndStandbys: Fault = async (scene) => {
   };
 };
 
-/** The managers do not hear each other; all else goes on. */
+/** Blocks only the Swarm management traffic between the nodes. */
 export const cutManagers: Fault = async ({ lab }) => {
   const rules = ['INPUT', 'OUTPUT'].flatMap((chain) =>
     ['--dport', '--sport'].map((side) => `${chain} -p tcp ${side} ${swarmPort} -j DROP`),
@@ -156,7 +156,7 @@ export const cutManagers: Fault = async ({ lab }) => {
   };
 };
 
-/** Nothing is replicated any more: the standbys fall behind without bound. */
+/** Blocks replication, so that the standbys fall further and further behind. */
 export const stopReplication: Fault = async ({ lab, standbys }) => {
   const rules = [`OUTPUT -p tcp --dport ${POSTGRES_PORT}`, `INPUT -p tcp --sport ${POSTGRES_PORT}`];
   const heals = await Promise.all(standbys.map((standby) => filter(lab, standby, rules)));
@@ -167,13 +167,13 @@ export const stopReplication: Fault = async ({ lab, standbys }) => {
 
 // ── disks ────────────────────────────────────────────────────────────────────────────────────
 
-/** Not a byte is left on the primary's data volume, which has a file system of its own. */
+/** Fills the primary's data volume, which is on a separate file system. */
 export const fillVolume: Fault = ({ lab, primary: { node } }) => fill(lab, node, smallVolume);
 
-/** Not a byte is left on the primary's archive volume. */
+/** Fills the primary's archive volume. */
 export const fillArchive: Fault = ({ lab, primary: { node } }) => fill(lab, node, smallArchive);
 
-/** The primary's container may write only now and then. */
+/** Throttles the disk writes of the primary's container. */
 export const slowDisk: Fault = async ({ lab, primary: { node, managerPid } }) => {
   const limit = (writes: number): string => `
     device=$(stat -c %d /var/lib/docker); device=$((device >> 8)):$((device & 255))
@@ -183,7 +183,7 @@ export const slowDisk: Fault = async ({ lab, primary: { node, managerPid } }) =>
     if [ -f "$v1" ]; then echo "$device ${writes}" > "$v1"
     else echo "$device wiops=${writes === 0 ? 'max' : writes}" > "$v2"; fi`;
   await inNode(lab, node, limit(writesPerSecond));
-  // The group is gone with its container.
+  // Ignore a failure, because the cgroup disappears if the container exits.
   return async () => {
     await lab.exec(node, ['sh', '-c', limit(0)]);
   };
@@ -200,7 +200,7 @@ export async function inNode(lab: Lab, node: string, script: string): Promise<vo
 const signal = (lab: Lab, node: string, name: string, pid: number): Promise<void> =>
   inNode(lab, node, `kill -${name} ${pid}`);
 
-/** Writes until there is no room, which is how it ends. */
+/** Fills a file system. The write is expected to fail when no space is left. */
 async function fill(lab: Lab, node: string, folder: string): Promise<Heal> {
   const filler = `${folder}/filler`;
   await inNode(lab, node, `cat /dev/zero > ${filler} 2> /dev/null || test -s ${filler}`);
@@ -217,7 +217,7 @@ async function cutAll(
   return () => lab.heal(node);
 }
 
-/** Drops packets in the network of one container; the rules are gone with it. */
+/** Drops packets in one container's network namespace. The rules disappear with the container. */
 async function filter(lab: Lab, at: Actor, rules: readonly string[]): Promise<Heal> {
   const tables = `nsenter --net=/proc/${at.managerPid}/ns/net iptables -w`;
   const change = (how: '-I' | '-D'): string =>

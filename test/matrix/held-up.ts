@@ -1,12 +1,12 @@
 /**
- * Docker engines before mid-2026 can keep a container that joins its networks waiting for 30 s, and log it
- * when that is over (https://github.com/moby/moby/pull/52862). Nobody above Docker can do anything about it.
+ * Docker engines before mid-2026 can stall a container for 30 s while it joins its networks, and
+ * log this afterwards (https://github.com/moby/moby/pull/52862). pgswarm cannot avoid the delay.
  */
 import { tryDocker } from '../lab/docker';
 import { type Lab } from '../lab/lab';
 import { wallClock } from './evidence';
 
-/** On the clock of `performance.now()`. */
+/** A time interval in `performance.now()` values. */
 export interface Span {
   readonly fromMs: number;
   readonly untilMs: number;
@@ -15,7 +15,7 @@ export interface Span {
 const HELD_MS = 30_000;
 const OVER = /^(\S+) .*Bulk sync to node \S+ timed out/gm;
 
-/** For how much of this time Docker held up a container on any node. */
+/** Returns how long Docker stalled a container on any node during this interval. */
 export async function heldUpMs(lab: Lab, span: Span): Promise<number> {
   const since = ['logs', '--timestamps', '--since', wallClock(span.fromMs)];
   const logs = await Promise.all(

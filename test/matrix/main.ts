@@ -1,6 +1,6 @@
 /**
- * `npm run test:matrix`: every fault on a real Swarm, under clients that keep their whole history.
- * Ends with 1 when anything was seen that must never be.
+ * Runs every fault on a real Swarm while clients record their writes (`npm run test:matrix`). Exits
+ * with code 1 if an invariant is violated.
  */
 import { Command, Option } from 'commander';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ interface Options {
   readonly keep?: boolean;
 }
 
-/** Unless asked otherwise: what is promised most, and what is promised least. */
+/** The default configurations have the strongest and the weakest guarantees. */
 const usual: readonly Shape[] = [
   { servers: 3, sync: 'required' },
   { servers: 2, sync: 'none' },
@@ -77,7 +77,7 @@ async function main(options: Options): Promise<void> {
 
 function chosen({ cells, random, seed }: Options): readonly Cell[] {
   const named = cells === undefined ? CELLS : cellsNamed(cells.split(','));
-  // Those that need a cluster of their own would tear the sequence apart.
+  // Exclude cells that need a separate cluster, because they would interrupt the sequence.
   const usable = named.filter(({ needs }) => needs?.smallVolumeMb === undefined);
   return random === undefined ? named : randomCells(usable, random, seed);
 }

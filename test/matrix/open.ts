@@ -1,4 +1,4 @@
-/** A lab of one's own for the matrix and for the benchmark of failovers. */
+/** Opens a dedicated lab for the fault matrix and the failover benchmark. */
 import { Deployment } from '../e2e/deployment';
 import { step } from '../lab/progress';
 import { run } from '../lab/shell';
@@ -6,11 +6,11 @@ import { repository } from '../lab/stage';
 
 export interface LabChoice {
   readonly lab: string;
-  /** `build`: from src. `existing`: the program and the image are as they shall be. */
+  /** Whether to build the program and image from source or use the existing ones. */
   readonly image: 'build' | 'existing';
 }
 
-/** The lab with the operator in it, and the program compiled. */
+/** Compiles the program if requested and starts the lab with the operator installed. */
 export async function openLab({ lab, image }: LabChoice): Promise<Deployment> {
   if (image === 'build') {
     await step('compiling the program', () =>

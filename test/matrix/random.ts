@@ -1,4 +1,4 @@
-/** A sequence of cells that looks random and is the same for the same seed. */
+/** Generates a reproducible pseudorandom sequence of cells. */
 import { type Cell } from './cells';
 
 /** Marsaglia's xorshift32: small, and good enough to choose from a list. */

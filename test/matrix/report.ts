@@ -1,4 +1,4 @@
-/** The matrix in words: a line for each repetition, and a table of all. */
+/** Formats the matrix results as one line per repetition and a summary table. */
 import { summarise, type Summary } from '../bench/statistics';
 import { table } from '../bench/table';
 import { shapeName } from './cluster';

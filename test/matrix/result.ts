@@ -1,4 +1,4 @@
-/** What came of one repetition of a cell, and whether it is what must come of it. */
+/** The result of one repetition of a cell, and the invariants that it must satisfy. */
 import { type Judgement } from '../support/client';
 import { type Cell, backTargetMs } from './cells';
 import { type Shape } from './cluster';
@@ -8,27 +8,27 @@ export interface Result {
   readonly shape: Shape;
   readonly repetition: number;
   readonly from: string;
-  /** Primary in the end. */
+  /** The primary at the end of the repetition. */
   readonly to: string;
-  /** Longest time without an acknowledged write that began before the fault was ended. */
+  /** The longest write downtime that began before the repair. */
   readonly gapMs: number;
-  /** The same, from then on; null where nothing had to be ended. */
+  /** The longest write downtime after the repair began, or null if no repair was needed. */
   readonly healingGapMs: number | null;
   /**
-   * From the beginning of the repair (power on, cable in), or from the fault where nothing has to be
-   * repaired, until every standby streamed; null when it never was.
+   * The time until all standbys were streaming, measured from the start of the repair, or from the
+   * fault if no repair was needed. Null if redundancy was never restored.
    */
   readonly backMs: number | null;
-  /** So much of it Docker kept a container waiting: see `held-up.ts`. */
+  /** The part of `backMs` during which Docker stalled a container. */
   readonly heldUpMs: number;
   readonly judgement: Judgement;
-  /** Transactions that the loss ledger names; null without an entry. */
+  /** The number of lost transactions in the state record, or null if no loss was measured. */
   readonly ledger: number | null;
-  /** What kept the repetition from its course. */
+  /** Errors that disrupted the repetition. */
   readonly problems: readonly string[];
 }
 
-/** What must never be; empty when all is well. */
+/** Lists the violated invariants. */
 export function violations(result: Result): string[] {
   const { cell, shape, judgement, problems } = result;
   const found = [
@@ -48,7 +48,7 @@ export function violations(result: Result): string[] {
 
 function writers({ cell, shape, judgement }: Result): string[] {
   const { lateWrites, newLateWrites, durationMs, sharedTimelines } = judgement;
-  // With synchronous replication only what standbys had confirmed before; that is not lost either.
+  // With synchronous replication, a late acknowledgement is allowed only for a replicated write.
   const isNew = shape.sync === 'required' && newLateWrites > 0;
   const allowedMs = isNew ? 0 : (cell.lateMsMax ?? 0);
   const found =
@@ -68,7 +68,7 @@ function late({ cell, backMs, heldUpMs }: Result): string[] {
     : [];
 }
 
-/** The end of a fault is none: who took over goes on writing, but for an election. */
+/** Repairing a fault must not interrupt the new primary for longer than an election takes. */
 const healingGapMaxMs = 10_000;
 
 function interrupted({ cell, healingGapMs }: Result): string[] {
@@ -78,7 +78,7 @@ function interrupted({ cell, healingGapMs }: Result): string[] {
     : [];
 }
 
-/** Within a tenth of what the history knows: writes without an answer may be in it or not. */
+/** The recorded loss must be within 10% of the client's count. Unacknowledged writes may count. */
 function ledger({ judgement: { lost, absent }, ledger: entry }: Result): string[] {
   if (lost === 0) return [];
   if (entry === null) return [`${lost} acknowledged writes lost, and no entry in the ledger`];

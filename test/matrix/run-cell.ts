@@ -1,4 +1,6 @@
-/** One repetition of a cell: arrange, write, break, heal, and judge. */
+/**
+ * Runs one repetition of a cell: arranges the cluster, injects the fault and evaluates the result.
+ */
 import { type ClusterState } from '../../src/core/state';
 import { stateRecordName } from '../../src/core/names';
 import { productImage } from '../lab/images';
@@ -14,7 +16,7 @@ import { type Result } from './result';
 
 export interface Repetition {
   readonly number: number;
-  /** Nothing happens for so long before the fault: servers have only just come back. */
+  /** The pause before the fault, which lets recently restarted servers stabilize. */
   readonly restMs: number;
   readonly patience?: NonNullable<ClientOptions['patience']>;
 }
@@ -22,9 +24,9 @@ export interface Repetition {
 export interface Run {
   readonly result: Result;
   readonly marks: readonly Mark[];
-  /** Where the client's rows are. */
+  /** The table that the client wrote to. */
   readonly table: string;
-  /** The cluster can be used for the next one. */
+  /** Whether the cluster can be reused for the next repetition. */
   readonly isSettled: boolean;
 }
 

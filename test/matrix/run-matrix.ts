@@ -1,4 +1,4 @@
-/** Runs cells on the clusters that they need, one after the other. */
+/** Runs the cells sequentially, each on a cluster with the required configuration. */
 import { eventually } from '../support/eventually';
 import { messageOf } from '../../src/core/errors';
 import { note } from '../lab/progress';
@@ -12,17 +12,17 @@ import { runCell, type Run } from './run-cell';
 
 export interface Plan {
   readonly shapes: readonly Shape[];
-  /** In this order on each shape where they fit. */
+  /** The cells run in this order on every compatible configuration. */
   readonly cells: readonly Cell[];
   readonly repeat: number;
-  /** Before each fault. */
+  /** The pause before each fault. */
   readonly restMs: number;
-  /** Folder for the logs of what went wrong; with `keepAll`, of everything. */
+  /** The directory for the logs of failed repetitions, or of all repetitions with `keepAll`. */
   readonly logs: string;
   readonly keepAll: boolean;
 }
 
-/** All results; a cell that could not be run at all is a result of none, and in `failures`. */
+/** A cell that could not be run has no result and is listed in `failures` instead. */
 export interface Outcome {
   readonly results: readonly Result[];
   readonly failures: readonly string[];
@@ -63,7 +63,7 @@ function byShape({ shapes, cells }: Plan): { readonly shape: Shape; readonly cel
   return [...found.values()];
 }
 
-/** One cluster, from its making to its end; made anew when a cell has left it broken. */
+/** Manages the cluster for one configuration, and recreates it if a cell leaves it broken. */
 class ShapeCourse {
   readonly #deployment: Deployment;
   readonly #shape: Shape;
@@ -97,7 +97,10 @@ class ShapeCourse {
     }
   }
 
-  /** What was there after its own fault must be there after all that came later. */
+  /**
+   * Verifies that later faults did not lose rows from earlier repetitions, then deletes the
+   * cluster.
+   */
   async end(): Promise<string[]> {
     if (this.#cluster === null) return [];
     const wrong: string[] = [];

@@ -1,4 +1,4 @@
-/** Who is where at the moment before a fault: looked up once, so that the fault itself is quick. */
+/** Looks up containers, processes and leaders in advance, so that injecting a fault is fast. */
 import { type Status } from '../../src/core/status';
 import { serviceName } from '../../src/core/names';
 import { type Lab } from '../lab/lab';
@@ -12,7 +12,7 @@ export interface Actor extends Place {
   readonly container: string;
   readonly managerPid: number;
   readonly postmasterPid: number;
-  /** Of its container, on every network. */
+  /** The container's addresses on all networks. */
   readonly addresses: readonly string[];
   /** `host:port` as clients know it. */
   readonly published: string;
@@ -21,18 +21,18 @@ export interface Actor extends Place {
 export interface Scene {
   readonly cluster: MatrixCluster;
   readonly lab: Lab;
-  /** That ends when another server becomes primary. */
+  /** The term before the fault. */
   readonly term: number;
   readonly primary: Actor;
   readonly standbys: readonly Actor[];
   /** Nodes of the lab other than the primary's. */
   readonly otherNodes: readonly string[];
-  /** Node whose operator leads. */
+  /** The node of the leading operator. */
   readonly operatorLeader: string;
   readonly swarmLeader: string;
 }
 
-/** Looks at a settled cluster. */
+/** Captures the topology of a stable cluster. */
 export async function look(cluster: MatrixCluster, status: Status): Promise<Scene> {
   const { deployment } = cluster;
   const { lab } = deployment;
@@ -51,7 +51,7 @@ export async function look(cluster: MatrixCluster, status: Status): Promise<Scen
   };
 }
 
-/** The node that leads the Swarm; what was broken before may have Raft elect anew. */
+/** Returns the Swarm leader, waiting for any election caused by an earlier fault. */
 export async function swarmLeader(lab: Lab): Promise<string> {
   return waitFor('the Swarm to have a leader', leaderMaxMs, async () => {
     const leader = (await lab.status()).find(({ manager }) => manager === 'Leader');

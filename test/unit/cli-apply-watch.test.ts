@@ -40,7 +40,7 @@ describe('pgswarm apply --watch', () => {
     };
     const ports = { ...portsOf(swarm, output), clock: { monotonicMs: () => 0, pause } };
     expect(await run(ports, { file: [path], watch: true })).to.equal(0);
-    // Saved, seen to be still at the second look, and applied before the third.
+    // Each version is applied once it has been unchanged between two polls.
     expect(generations).to.deep.equal([undefined, undefined, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2]);
     expect(output.text()).to.match(/orders created.*there is no server "pg9".*orders changed/s);
   });

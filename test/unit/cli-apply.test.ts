@@ -1,4 +1,4 @@
-/** Several files at once, and what people type first. */
+/** Tests `apply` with multiple files, generation checks and command aliases. */
 import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -89,7 +89,7 @@ describe('pgswarm apply with several files', () => {
   it('plans both, each as a document of its own for programs', async () => {
     const { code, said } = await type('plan', a, b, '-o', 'yaml');
     expect(code, said).to.equal(0);
-    // Behind them stands, for people, what the silence of the operator means.
+    // The captured output ends with a note about the unreachable operator, which is not YAML.
     const documents = said.slice(0, said.lastIndexOf('operator: silent'));
     const plans = loadAll(documents) as { readonly cluster: string }[];
     expect(plans.map(({ cluster }) => cluster)).to.deep.equal(['shop', 'stock']);

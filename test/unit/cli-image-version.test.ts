@@ -1,4 +1,4 @@
-/** Goal: no server is restarted with a PostgreSQL that cannot read its data. */
+/** Checks that servers are never restarted with an incompatible PostgreSQL major version. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

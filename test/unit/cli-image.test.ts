@@ -45,7 +45,7 @@ describe('pgswarm image', () => {
       new Images(new Docker({ address: at(address), certificates: null }), signal);
     return { ...ports, connect: () => ({ ...ports.connect(), images }) };
   };
-  /** `code: all that it has printed`. */
+  /** Runs a command and returns its exit code, a colon and its output. */
   const pgswarm = async (line: string): Promise<string> => {
     const output = recordingOutput();
     const code = await runCli(line.split(' '), portsAt(output, await world(null)));
@@ -54,7 +54,7 @@ describe('pgswarm image', () => {
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
 
   describe('build', () => {
-    /** As npm installs it: a package that it needs is beside it, and one that others need, too. */
+    /** Mimics an npm installation that contains both a dependency and an unrelated package. */
     const modules = join(folder, 'lib/node_modules');
     const program = join(modules, 'pgswarm');
     const files = {

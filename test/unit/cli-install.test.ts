@@ -35,7 +35,7 @@ describe('pgswarm install and upgrade', () => {
     else process.env['DOCKER_CONFIG'] = config;
   });
 
-  /** `code: all that it has printed`. */
+  /** Runs a command and returns its exit code, a colon and its output. */
   const pgswarm = async (line: string, isPrivate = true): Promise<string> => {
     const output = recordingOutput();
     const ports = portsOf(await world(null), output);
@@ -144,7 +144,7 @@ describe('pgswarm install and upgrade', () => {
     await pgswarm('install --page');
     const error = 'host-mode port already in use on 1 node';
     const nodes = ['n1', 'n2', 'n3'];
-    // Asked about twice for each look, twice a second: 7 s for each node.
+    // The mock is queried about four times a second, so each node is blocked for 7 s.
     let asked = 0;
     docker.fate = () => {
       asked += 1;
@@ -189,7 +189,7 @@ describe('pgswarm install and upgrade', () => {
       );
       writeFileSync(join(folder, 'config.json'), JSON.stringify({ auths }));
     };
-    /** What the operators find in their containers, by file. */
+    /** Returns the registry credentials mounted in the operator containers, by file name. */
     const mounted = (): Record<string, unknown> =>
       Object.fromEntries(
         docker.spec!.TaskTemplate.ContainerSpec.Secrets!.flatMap(({ SecretName, File: at }) => {
@@ -230,7 +230,7 @@ describe('pgswarm install and upgrade', () => {
         'pgswarm.registry.registry.example.com': login('registry.example.com', 'bob:4'),
         'pgswarm.registry.ghcr.io': login('ghcr.io', 'ada:2'),
       });
-      // Swarm can still go back to the operators that have the old one.
+      // The old secret is kept because a rollback would need it.
       expect(docker.secrets).to.include.keys(first);
       await pgswarm('install --log-level debug');
       expect(Object.keys(docker.secrets)).to.have.length(3).and.to.include(ROOT_KEY);

@@ -1,4 +1,4 @@
-/** Goal: what is printed fits the terminal, and is the same whatever the format. */
+/** Checks that output fits the terminal and is consistent across formats. */
 import { load } from 'js-yaml';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';

@@ -113,7 +113,7 @@ describe('what changes in a spec', () => {
     });
   }
 
-  // A field that is not compared would make `apply` say "unchanged", and nothing would be changed.
+  // Every field must be compared, or `apply` would silently ignore changes to it.
   const synchronous = { mode: 'any', number: 1, durability: 'required' } as const;
   const full = spec({
     replication: { synchronous },
@@ -127,7 +127,7 @@ describe('what changes in a spec', () => {
   }
 });
 
-/** For every single value below `value`, the same with that one value changed. */
+/** Returns one copy of `value` per leaf, with only that leaf changed. */
 function oneFieldChanged(value: unknown): { readonly path: string; readonly changed: unknown }[] {
   if (typeof value !== 'object' || value === null) return [{ path: '', changed: otherThan(value) }];
   return Object.entries(value)

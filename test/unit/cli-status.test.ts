@@ -162,7 +162,7 @@ const ARCHIVE: ArchiveStatus = {
   recoveryWindow: null,
 };
 
-/** The paragraph behind the table of servers, each of which has one of these windows. */
+/** Renders a status with one server per recovery window and returns its last paragraph. */
 function recoveryLine(...windows: readonly WindowReport[]): string {
   const servers = windows.map((recoveryWindow) =>
     server({ archive: { ...ARCHIVE, recoveryWindow } }),
@@ -171,7 +171,7 @@ function recoveryLine(...windows: readonly WindowReport[]): string {
   return statusText({ status, silence: null }, NOW, plain).split('\n\n').at(-1) ?? '';
 }
 
-/** By server: pg1, pg2, … */
+/** Renders the archive line for the given lags of pg1, pg2 and so on. */
 function archivesLine(...behind: readonly (number | null)[]): string {
   const servers = behind.map((behindMs, index) =>
     server({ name: `pg${index + 1}`, archive: { ...ARCHIVE, behindMs } }),

@@ -9,7 +9,7 @@ import { sentences, takenAway } from '../contract/taken-away';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { RELEASES } from '../support/releases';
 
-/** Sentences may be written better, and there may be something new to do. */
+/** Removes messages and the decision, which may change between releases. */
 const withoutWords = (status: unknown): unknown =>
   JSON.parse(
     JSON.stringify(status, (name, value: unknown) =>
@@ -17,7 +17,7 @@ const withoutWords = (status: unknown): unknown =>
     ),
   );
 
-/** The command is newer than the operator until the stack has been deployed again. */
+/** The CLI is newer than the operator until the operator has been upgraded. */
 for (const { version } of RELEASES) {
   describe(`a cluster and an operator of ${version}`, () => {
     const { situation, status } = recorded(version, 'cluster');

@@ -23,7 +23,7 @@ describe('a program in the operator’s container', () => {
   });
   after(() => docker.close());
 
-  // `pgswarm status` had said all and did not end: the operator was just being replaced.
+  // A leaked connection kept `pgswarm status` from exiting while the operator was being replaced.
   it('leaves no connection behind when its container has just ended', async () => {
     const { port } = docker.address() as AddressInfo;
     const address = `tcp://127.0.0.1:${port}`;

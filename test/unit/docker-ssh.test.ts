@@ -17,12 +17,12 @@ describe('Docker over SSH', () => {
   const path = process.env['PATH'];
   let server: Server;
 
-  /** A program called `ssh` that does this instead of connecting to anybody. */
+  /** Installs a fake `ssh` program that runs `script`. */
   const ssh = (script: string): void => {
     writeFileSync(join(folder, 'ssh'), `#!${process.execPath}\n${script}`);
     chmodSync(join(folder, 'ssh'), 0o755);
   };
-  /** As `docker system dial-stdio` at the other end, and notes how it was called. */
+  /** Emulates a remote `docker system dial-stdio` and logs the arguments of each call. */
   const through = (address: string): void =>
     ssh(`
       require('fs').appendFileSync(${JSON.stringify(log)}, process.argv.slice(2).join(' ') + '\\n');
@@ -76,7 +76,7 @@ describe('Docker over SSH', () => {
     });
     docker.on('upgrade', (_, peer) => {
       peer.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
-      // As Docker frames what a program says.
+      // Echo the input in a Docker stream frame.
       peer.on('data', (said: Buffer) => {
         peer.write(Buffer.from([1, 0, 0, 0, 0, 0, 0, said.length]));
         peer.end(said);

@@ -19,7 +19,7 @@ const INFO = {
   Swarm: { NodeID: 'id-n1', NodeAddr: '192.0.2.1', LocalNodeState: 'active' },
 };
 
-/** As Docker 27 answers, of what is read. */
+/** Returns the relevant fields of a manager node as Docker 27 reports them. */
 const manager = (number: number, availability = 'active'): unknown => ({
   ID: `id-n${number}`,
   Spec: { Role: 'manager', Availability: availability },

@@ -74,7 +74,7 @@ const mine = spec({
   ],
 });
 
-/** A Swarm that lacks nothing. */
+/** Diagnostic data of a healthy Swarm. */
 const well: Answers = {
   engine,
   nodes: [node(1), node(2), node(3)],
@@ -103,9 +103,9 @@ const disk = (freeGigabytes: number): Partial<Answers> => {
 interface Row {
   readonly that: string;
   readonly seen: Partial<Answers>;
-  /** The severity and how the sentence begins, of each finding. */
+  /** The expected prefix of each finding, including its severity. */
   readonly says: readonly string[];
-  /** Somewhere in what to do. */
+  /** A substring of the first finding's remedy. */
   readonly remedy?: string;
 }
 
@@ -119,7 +119,7 @@ const only = (rows: readonly Row[]): void => {
         expect(said[index]?.slice(0, start.length)).to.equal(start);
       }
       if (remedy !== undefined) expect(findings[0]?.remedy).to.include(remedy);
-      // Each is two lines on a terminal.
+      // A note must fit on two terminal lines.
       for (const note of findings.filter(({ severity }) => severity === 'note')) {
         expect(`note: ${note.what}`).to.have.length.below(81);
         expect(`  → ${note.remedy ?? ''}`).to.have.length.below(81);

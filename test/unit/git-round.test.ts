@@ -27,7 +27,7 @@ const fileOf = (cluster: string): ReadFile => ({
   findings: [],
 });
 
-/** The clusters `large` and `small`, each in a file of its own; the store does not keep the first. */
+/** Provides files for the clusters `large` and `small`. The store rejects `large`. */
 function portsOf(refusal: OperatingError): RoundPorts {
   const repository = {
     fetch: () => Promise.resolve(COMMIT),

@@ -1,6 +1,6 @@
 /**
- * Goal: one timeline, kept for longer than the store keeps it, with nothing twice. Method: a journal in a
- * folder of its own, and a leader in a world that is a step behind its spec.
+ * Checks that the event history outlives the state record and contains no duplicates. The tests use
+ * a journal in a temporary directory.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -47,7 +47,7 @@ describe('a journal on the operator’s volume', () => {
     comeBack();
     rmSync(folder, { recursive: true });
   });
-  /** Files that nobody can open before the other end is open, too. */
+  /** FIFOs that simulate a hung disk: opening one blocks until its other end is opened. */
   let hanging: readonly string[] = [];
   const comeBack = (): void => {
     for (const file of hanging) {
@@ -65,7 +65,7 @@ describe('a journal on the operator’s volume', () => {
     first.add('orders', [entry(1), entry(2)]);
     first.add('orders', [entry(2), entry(3)]);
     await first.read('orders', '');
-    // Another leader on this node, with what the store has by then.
+    // A later leading operator on this node adds the events that are still in the state record.
     const second = new FileJournal(folder, log);
     second.add('orders', [entry(3), entry(4)]);
     expect(await second.read('orders', '')).to.deep.equal([1, 2, 3, 4].map((each) => entry(each)));
@@ -118,7 +118,7 @@ describe('a journal on the operator’s volume', () => {
     );
   });
 
-  // Each file that was waited for held a thread, and there are four of them for all files and host names.
+  // Each blocked file operation occupies one of the four threads shared by file and DNS requests.
   it('that hangs keeps nobody waiting, and nothing else from being read', async () => {
     const journal = new FileJournal(folder, log);
     const clusters = ['a', 'b', 'c', 'd'];
@@ -169,7 +169,7 @@ describe('what a leader writes down', () => {
       'pg1: primary, timeline 1, at 0/3000000',
       'pg2: standby, timeline 1, at 0/3000000, 0 B behind',
     ]);
-    // The same as the store's, so that it is not told twice.
+    // The entry must match the event in the state record, so that merging removes the duplicate.
     const next = decide(asked).steps[0];
     const inStore = next?.kind === 'record' ? next.next.events : [];
     expect(mergedHistory(kept, inStore).filter(({ rule }) => rule === found?.rule)).to.have.length(

@@ -16,7 +16,7 @@ const SECRETS = {
   'pgswarm-git-key': 's3',
   'pgswarm-git-known-hosts': 's4',
 };
-/** Those that the example file names. */
+/** The Git options used in the example manifest. */
 const GIT: Choices = {
   git: 'https://git.example.com/team/fleet.git',
   gitBranch: 'main',
@@ -77,7 +77,7 @@ describe('a first installation', () => {
 });
 
 describe('a change of an installation', () => {
-  /** As somebody has made it with a stack file and `docker service update`. */
+  /** A service that a user has customized with a stack file and `docker service update`. */
   const own = chosen(
     withRootKey(firstService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
     { page: true, watch: '/srv/clusters' },

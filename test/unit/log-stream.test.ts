@@ -1,4 +1,4 @@
-/** The manager's answer may never end: it waits for every node, also for one that is lost. */
+/** A service log may never end, because the manager waits even for unreachable nodes. */
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
 import { followLog } from '../../src/cli/operator/log-stream';

@@ -1,4 +1,4 @@
-/** Replication as PostgreSQL sees it: from a report to the table, the metrics and the ordinary status. */
+/** Tests how reported replication statistics appear in the status and the metrics. */
 import { expect } from 'chai';
 import { replicationText } from '../../src/cli/text/replication-text';
 import { plain } from '../../src/cli/text/output';
@@ -13,7 +13,9 @@ import { running } from '../support/cli-ports';
 
 const HELD = 'it is paused; select pg_wal_replay_resume() ends that';
 
-/** pg1 at 0/3000000 streams to pg2, which says this of itself. */
+/**
+ * Builds a status in which pg1 streams to pg2. `seen` is the primary's view, `own` the standby's.
+ */
 function statusWith(seen: Partial<StreamingStandby>, own: Partial<StandbyReport> = {}): Status {
   const { spec } = checkFile('examples/pair.yaml', []);
   const situation = running(spec!);

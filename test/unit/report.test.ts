@@ -1,6 +1,6 @@
 /**
- * Goal: a report holds what helps, and no secret of the cluster. Method: a world in which secrets lie
- * wherever they have been seen to lie, and one look through all that was packed.
+ * Checks that a support bundle is complete and contains no secrets. The tests plant secrets in the
+ * logs and the spec, then search the whole archive for them.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -90,7 +90,7 @@ describe('pgswarm report', () => {
       'logs/pg2.log',
       'logs/operator.log',
     ]);
-    // What cannot be had is said, and keeps nothing else back.
+    // A file that cannot be collected is reported and does not affect the other files.
     expect(output).to.match(/not to be had: logs\/pg2\.log/);
   });
 

@@ -1,4 +1,4 @@
-/** The secrets of the root key while another one takes its place, wherever the operators are interrupted. */
+/** Checks that root key rotation keeps its Docker secrets consistent if it is interrupted. */
 import { expect } from 'chai';
 import { Docker } from '../../src/adapters/swarm/docker';
 import {
@@ -33,10 +33,10 @@ describe('the root key in Docker', () => {
   const valueOf = (name: string): Buffer =>
     Buffer.from(Buffer.from(service.made.get(name)?.Data ?? '', 'base64').toString(), 'hex');
 
-  /** What a container of the present service would find in its file. */
+  /** Returns the root key that a container of the current service would read. */
   const keyInFile = (): Buffer => valueOf(rootKeyIn(service.spec!)?.SecretName ?? '');
 
-  /** As `pgswarm root-key --rotate` and `--finish` leave it. */
+  /** Reproduces the state after `pgswarm root-key --rotate` and `--finish`. */
   async function replace(): Promise<Buffer> {
     const id = await ensureNextRootKey(docker);
     service.spec = withNextRootKey(service.spec!, id);

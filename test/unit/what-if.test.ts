@@ -1,7 +1,4 @@
-/**
- * Goal: what is foretold is what the rules would do. Method: a healthy trio under leases, one loss a
- * row; and who is foretold to take over is whom the judgement of a real failover names.
- */
+/** Checks that failure predictions match the operator's rules. Each row simulates one failure. */
 import { expect } from 'chai';
 import { type NodeSeen } from '../../src/core/observation';
 import { type SynchronousSpec } from '../../src/core/spec/spec';
@@ -41,7 +38,7 @@ const behind = (situation: Situation, server: string, receivedLsn: string): Situ
   return withReport(situation, server, { postgres: report });
 };
 
-/** Other managers than one for each of the three nodes. */
+/** Makes only the given nodes Swarm managers. */
 const withManagers = (situation: Situation, managers: readonly string[]): Situation =>
   withSwarm(situation, {
     nodes: situation.observation.swarm!.nodes.map((node): NodeSeen => ({
@@ -50,7 +47,7 @@ const withManagers = (situation: Situation, managers: readonly string[]): Situat
     })),
   });
 
-/** Swarm knows in which of its containers the primary runs. */
+/** Adds the primary's Swarm task, so that Swarm can report the exit of its container. */
 const withTask = (situation: Situation): Situation =>
   withReport(
     withSwarm(situation, {

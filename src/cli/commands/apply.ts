@@ -23,7 +23,7 @@ export interface ApplyOptions {
   readonly watch?: boolean;
 }
 
-/** Long enough to create a small cluster and clone its standbys. */
+/** The default timeout is long enough to create a small cluster and clone its standbys. */
 const WAIT_SECONDS = 300;
 
 /** Polling interval for a watched file. */

@@ -79,7 +79,10 @@ function refuseUnknown({ cluster, backups, primary }: Status, id: string, databa
   throw refusal('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
 }
 
-/** Applies to a new database too: the subscription would copy rows into it during the load. */
+/**
+ * Rejects a subscribed database, even a new one, because the subscription would copy rows into it
+ * during the load.
+ */
 function refuseSubscribed({ subscriptions = [] }: Spec, database: string): void {
   const names = subscriptions.filter((each) => each.database === database).map(({ name }) => name);
   const obstacle = replicationObstacle(database, names, []);

@@ -28,8 +28,8 @@ export interface PsqlOptions {
 const KEEP_PASSWORD =
   'umask 077; IFS= read -r line && file=$(mktemp /dev/shm/pgpass.XXXXXX) && printf "%s\\n" "$line" > "$file" && printf "%s" "$file"';
 /**
- * nobody:nogroup. Commands run from psql must not have access to the Docker socket or the root key.
- * Any other user might belong to the socket's group, because the host determines that group's ID.
+ * psql runs as nobody:nogroup so that its shell commands cannot access the Docker socket or the
+ * root key. Any other user might belong to the socket's group, whose ID depends on the host.
  */
 const USER = '65534:65534';
 /** A password file path that does not exist. */
@@ -156,7 +156,7 @@ async function keepPassword(
   throw refusal('PasswordFile', sentence);
 }
 
-/** PostgreSQL manual, 34.16 "The Password File". */
+/** Escapes a field as described in the PostgreSQL manual, "The Password File". */
 const escaped = (text: string): string => text.replaceAll(/[\\:]/g, '\\$&');
 
 function collector(): { readonly stream: Writable; readonly text: () => string } {

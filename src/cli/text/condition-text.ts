@@ -11,7 +11,7 @@ export function conditionLines(
   now: Date,
   paint: Paint,
 ): readonly string[] {
-  // One unavailable server affects many conditions. They share an entry so that the cause stands out.
+  // An unavailable server affects many conditions, so group them by their shared cause.
   const unknown = conditions.filter(({ reason }) =>
     [SERVER_UNAVAILABLE, AWAITING_EVIDENCE].includes(reason),
   );

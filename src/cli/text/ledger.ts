@@ -1,4 +1,4 @@
-/** Formats the ledger of data lost in failovers or discarded by restores. */
+/** Formats the history of data lost in failovers or discarded by restores. */
 import { type Divergence } from '../../core/protocol';
 import { type Loss, type LastChange } from '../../core/state';
 import { type Status } from '../../core/status';
@@ -8,7 +8,7 @@ import { lossVerdict } from '../../core/failover/data-loss';
 /** Number of entries to show. Older entries are available with `-o json`. */
 const LINES_MAX = 3;
 
-/** One line for each loss, newest last. */
+/** Formats the most recent losses, oldest first, and refers to the runbook if any needs review. */
 export function ledgerLines(
   { cluster, losses, givenUp }: Pick<Status, 'cluster' | 'losses' | 'givenUp'>,
   now: Date,

@@ -204,7 +204,7 @@ function synchronousText({ wanted, guaranteed }: Synchronous): string {
   return `synchronous: ${fact}; changing to ${wanted ?? 'asynchronous replication'}`;
 }
 
-/** One line for each cluster. */
+/** Formats a table with one row per cluster. */
 export function statusLines(statuses: readonly Status[], paint: Paint): string {
   const head = ['CLUSTER', 'PHASE', 'PRIMARY', 'SERVERS', 'TERM', 'GENERATION'];
   const rows = statuses.map((status) => [
@@ -283,7 +283,7 @@ export function changeFacts(change: LastChange): readonly string[] {
     areCommitsWaiting === true ? ', commits are still waiting for a synchronous standby' : '';
   const gap = writeGapMs === null ? [] : [`write downtime ${Math.round(writeGapMs)} ms${goesOn}`];
   const isFirst = kind === 'initialised' || kind === 'adopted';
-  // A restore deliberately discards the data after its target. The ledger shows the amount.
+  // A restore deliberately discards the data after its target. The loss history shows the amount.
   const lost = isFirst || kind === 'restore' ? [] : [lossSummary(change)];
   return [`${kind} ${moved}`, ...gap, ...lost];
 }

@@ -32,14 +32,14 @@ export interface Answers {
 export interface EngineSeen {
   readonly nodeId: string;
   readonly hostname: string;
-  /** `inactive`, `pending`, `active`, `error`, `locked`. */
+  /** The node's Swarm state: `inactive`, `pending`, `active`, `error` or `locked`. */
   readonly swarmState: string;
   readonly isManager: boolean;
   /** The error that prevents the daemon from serving Swarm requests. */
   readonly swarmError: string | null;
   /** The `host:port` of each known manager. */
   readonly managers: readonly string[];
-  /** `name=seccomp,profile=builtin`, `name=rootless`, … */
+  /** The daemon's security options, such as `name=rootless`. */
   readonly securityOptions: readonly string[];
   readonly loggingDriver: string;
   /**
@@ -49,10 +49,10 @@ export interface EngineSeen {
 }
 
 export interface NodeExamined extends NodeSeen {
-  /** `reachable`, `unreachable`, `unknown`; null for a worker. */
+  /** A manager is `reachable`, `unreachable` or `unknown`. Null for a worker. */
   readonly reachability: string | null;
   readonly engineVersion: string | null;
-  /** `linux/x86_64`. */
+  /** The operating system and architecture, such as `linux/x86_64`. */
   readonly platform: string | null;
   /** Total memory of the node; absent if the node has not reported it. */
   readonly memoryBytes?: number;

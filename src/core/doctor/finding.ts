@@ -18,10 +18,10 @@ export interface DoctorFinding {
   readonly remedy: string | null;
 }
 
-/** Most severe first. */
+/** The severities, from most to least severe. */
 export const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note'];
 
-/** `n1`, `n1 and n2`, `n1, n2 and n3`. */
+/** Joins names into an English list, such as `n1, n2 and n3`. */
 export function listed(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;

@@ -80,7 +80,7 @@ export function findUnreachable(seen: Nodes): DoctorFinding[] {
   ];
 }
 
-/** Uses the primaries declared in the specs, which may differ from the current ones. */
+/** Reports a Swarm leader that also hosts a declared primary. The current primary may differ. */
 export function findSwarmLead({
   nodes,
   clusters,

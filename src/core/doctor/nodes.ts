@@ -43,7 +43,7 @@ export function findNamesakes(seen: Nodes): DoctorFinding[] {
   });
 }
 
-/** Excludes unreachable managers, which `findUnreachable` reports. */
+/** Reports nodes that are not ready, except unreachable managers, which have their own check. */
 export function findAway(seen: Nodes): DoctorFinding[] {
   const double = new Set(namesakes(seen).flat());
   const away = seen.nodes.filter(

@@ -33,7 +33,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 export const WEBHOOK_PORT = 7703;
 const POLL_MS = 30_000;
-/** Users who need lower latency should use the webhook. */
+/** The minimum polling interval. Users who need lower latency should use the webhook. */
 const POLL_MIN_MS = 1_000;
 
 /** Parses the `PGSWARM_GIT_…` variables. Returns `none` if no repository is configured. */

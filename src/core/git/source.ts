@@ -16,7 +16,7 @@ export interface Commit {
  * operators.
  */
 export interface Followed {
-  /** Never contains a password. */
+  /** The repository address, which never contains a password. */
   readonly repository: string;
   readonly branch: string;
   readonly path: string;
@@ -30,7 +30,7 @@ export interface Followed {
 
 export const shortId = (id: string): string => id.slice(0, 7);
 
-/** `commit 1a2b3c4 by Jane Doe`. */
+/** Formats a commit as `commit 1a2b3c4 by Jane Doe`. */
 export const describeCommit = ({ id, author }: Pick<Commit, 'id' | 'author'>): string =>
   `commit ${shortId(id)} by ${author}`;
 

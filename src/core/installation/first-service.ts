@@ -56,7 +56,7 @@ export const firstService = (image: string): ServiceSpec => ({
   EndpointSpec: { Mode: 'dnsrr' },
 });
 
-/** In bytes. Docker's default is 1500. */
+/** The network option that sets the MTU in bytes. Docker's default is 1500. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 
 /**

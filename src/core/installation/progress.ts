@@ -5,7 +5,9 @@ export interface ServiceSeen {
   readonly id: string;
   readonly version: number;
   readonly spec: ServiceSpec;
-  /** Docker API, `UpdateStatus`. Null if no update has replaced a container. */
+  /**
+   * The service's `UpdateStatus` in the Docker API, or null if no update has replaced a container.
+   */
   readonly update: { readonly state: string; readonly message: string } | null;
 }
 
@@ -13,7 +15,7 @@ export interface OperatorTask {
   readonly id: string;
   /** The node name. */
   readonly node: string;
-  /** Docker API, `TaskState`. */
+  /** The task's `TaskState` in the Docker API. */
   readonly state: string;
   /** Whether Swarm intends the task to run. */
   readonly isWanted: boolean;

@@ -1,4 +1,4 @@
-/** One cluster on shared storage, with a client for each of its servers that never goes to another one. */
+/** A cluster on shared storage, with one client pinned to each server. */
 import { type Deployment } from '../../e2e/deployment';
 import { SHARED } from '../../e2e/shared-disk';
 import { parseLibpqUri } from '../../support/libpq-uri';
@@ -9,7 +9,7 @@ import { type Attempt } from '../../support/writes';
 const SERVERS = ['pg1', 'pg2', 'pg3'];
 const FIRST_PORT = 5460;
 const FIRST_SUBNET = 230;
-/** The clients must not take the processors from the servers. */
+/** The clients are throttled so that they do not starve the servers of CPU. */
 const PACE = { intervalMs: 50, retryMs: 100 };
 const UNTIL_STOPPED_MS = 2 ** 31 - 1;
 const ANSWER_MS = 30_000;
@@ -56,7 +56,7 @@ ${servers.join('\n')}
       const uri = this.#uri.replace(/@[^/]*\//, `@${host}:${at}/`);
       return new Writer(uri, PACE);
     });
-    // Those of servers that are no primary get no answer yet.
+    // Do not wait, because a client cannot write until its server becomes primary.
     for (const writer of this.#writers) void writer.start(UNTIL_STOPPED_MS).catch(() => undefined);
   }
 
@@ -69,8 +69,8 @@ ${servers.join('\n')}
   }
 
   /**
-   * Who is primary, once every other server could take over. A fault that meets a server which is only coming back
-   * would be two: then nobody can rule out that the old primary goes on.
+   * Returns the primary once all other servers are ready to take over. An earlier fault would be a
+   * double failure, in which the operator cannot rule out that the old primary is still running.
    */
   async ready(): Promise<string> {
     const { primary } = await this.#deployment.until(
@@ -96,7 +96,7 @@ ${servers.join('\n')}
     }
   }
 
-  /** What every server has acknowledged, in the order of the answers. */
+  /** The acknowledged writes of all servers, in order of acknowledgement. */
   get acknowledged(): readonly Attempt[] {
     return this.#writers
       .flatMap(({ attempts }) => attempts)
@@ -104,7 +104,7 @@ ${servers.join('\n')}
       .toSorted((a, b) => a.endedAtMs - b.endedAtMs);
   }
 
-  /** The latest timeline on which a write was acknowledged that was sent since then; null: there is none. */
+  /** Returns the latest timeline that acknowledged a write sent since `ms`, or null. */
   timelineSince(ms: number): number | null {
     const timelines = this.#writers.map(({ attempts }) => {
       const last = attempts.findLast(({ outcome }) => outcome === 'acknowledged');

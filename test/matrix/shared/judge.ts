@@ -1,7 +1,7 @@
-/** What the clients of a cluster on shared storage have seen, and whether two servers have written at a time. */
+/** Analyzes client histories on shared storage for write downtime and split-brain. */
 import { type Attempt } from '../../support/writes';
 
-/** The longest time without an answer since then; `acknowledged` in the order of the answers. */
+/** Returns the longest write downtime. `acknowledged` must be in order of acknowledgement. */
 export function gapSince(
   acknowledged: readonly Attempt[],
   sinceMs: number,
@@ -13,8 +13,8 @@ export function gapSince(
 }
 
 /**
- * Writes that began after a later timeline had acknowledged one, and were acknowledged on an earlier one: two
- * servers have written at a time.
+ * Finds evidence of split-brain: writes that an earlier timeline acknowledged although they were
+ * sent after a later timeline's first acknowledgement.
  */
 export function lateWrites(acknowledged: readonly Attempt[]): readonly Attempt[] {
   const firstOf = new Map<number, number>();

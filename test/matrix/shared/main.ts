@@ -1,6 +1,6 @@
 /**
- * `npm run test:shared-storage`: faults under several clusters at a time, each with one set of data on storage that
- * all nodes see. Ends with 1 when two servers have written at a time, or an acknowledged row is missing.
+ * Injects faults into several shared-storage clusters at once (`npm run test:shared-storage`).
+ * Exits with code 1 on split-brain or if an acknowledged row is missing.
  */
 import { Command, Option } from 'commander';
 import { summarise } from '../../bench/statistics';
@@ -30,17 +30,17 @@ interface World {
   readonly disk: SharedDisk;
 }
 
-/** A cluster whose primary is on the node that the fault is about. */
+/** A cluster whose primary is on the affected node. */
 interface Hit {
   readonly cluster: SharedCluster;
   readonly primary: string;
 }
 
 interface Fault {
-  /** The old primary can be reached for a while: only another timeline tells that there is a new one. */
+  /** The old primary stays reachable for a while, so only a new timeline proves a promotion. */
   readonly mayGoOn?: true;
   readonly strike: (node: string, world: World, hits: readonly Hit[]) => Promise<unknown>;
-  /** Once all clusters are written to again. */
+  /** Runs once all clusters accept writes again. */
   readonly repair: (node: string, world: World) => Promise<unknown>;
 }
 
@@ -169,7 +169,7 @@ async function oneRound(
     gapSince(cluster.acknowledged, sinceMs, performance.now()),
   );
   await fault.repair(node, world);
-  // Two managers that are missing would be another fault.
+  // Restore all managers first, or the next fault could cause a loss of quorum.
   await world.deployment.lab.repair();
   const problems: string[] = [];
   for (const { cluster } of all) {
