@@ -6,7 +6,7 @@ import { archive, backup, HOUR_MS, left, MORNING_MS, position } from './archive-
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
-/** Backups at 1, 4 and 10; each ends half an hour and one and a half segments later. */
+/** An archive with backups at hours 1, 4 and 10. Each takes half an hour. */
 const WORLD: RestorableArchive = {
   segmentBytes: SEGMENT_BYTES_DEFAULT,
   inventory: archive([1, 0, 20]),
@@ -39,7 +39,7 @@ describe('the backup for a restore', () => {
     readonly draft: TargetDocument & { readonly backup?: string };
     readonly world?: RestorableArchive;
     readonly timeline?: number;
-    /** The chosen one, then the older ones to be tried. */
+    /** The chosen backup, followed by the older fallback backups. */
     readonly chosen?: readonly string[];
     readonly caveat?: string;
     readonly refused?: string;

@@ -63,7 +63,7 @@ describe('an inventory', () => {
     );
   });
 
-  // Whatever took a time that grows with the square would not end before the test's time is over.
+  // A quadratic algorithm would exceed the test timeout.
   it('takes 200,000 segments out of order, with as many holes', () => {
     const segments = Array.from({ length: 200_000 }, (_, at) => ({
       timeline: 1 + (at % 3),
@@ -75,7 +75,7 @@ describe('an inventory', () => {
   });
 });
 
-/** The same with a set of names: slow, and hard to get wrong. */
+/** Compares inventories with a slow but simple reference implementation based on sets. */
 describe('inventories, against sets', () => {
   const segments = fc.array(
     fc.record({ timeline: fc.integer({ min: 1, max: 3 }), number: fc.nat(12) }),

@@ -1,4 +1,4 @@
-/** The segment in use: the archive leads as far as its copy, and never goes back. */
+/** Tests that copying the open segment extends the recovery window and never shortens it. */
 import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -16,7 +16,7 @@ describe('a pause of the archive', () => {
     ['pg1', '2026-01-01T12:29:59.999Z', 1],
     ['pg1', '2026-01-01T12:30:00.000Z', null],
     ['pg1', '2026-01-02T00:00:00.000Z', null],
-    // The clock of whoever asked for it was wrong.
+    // The requester's clock was wrong.
     ['pg2', '2026-01-01T12:00:00.000Z', ARCHIVE_PAUSE_MAX_MS],
     ['pg3', '2026-01-01T12:00:00.000Z', null],
   ] as const) {

@@ -15,7 +15,7 @@ interface World {
   readonly inUse?: readonly string[];
   readonly young?: RetainedArchive['young'];
   readonly rules: Partial<RetentionRules>;
-  /** Hours after the morning; backup 3 ended half an hour after hour 3. */
+  /** The current time, in hours after `MORNING_MS`. */
   readonly hour?: number;
 }
 
@@ -35,9 +35,9 @@ describe('retention', () => {
   const rows: readonly (World & {
     readonly name: string;
     readonly keeps: readonly string[];
-    /** `timeline: lowest segment that stays`. */
+    /** The lowest retained segment, keyed by timeline. */
     readonly below: Readonly<Record<number, number>>;
-    /** A few of the reasons. */
+    /** The expected reasons for selected backups. */
     readonly reasons?: Readonly<Record<string, string>>;
     readonly walReasons?: Readonly<Record<number, string>>;
   })[] = [

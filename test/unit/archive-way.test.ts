@@ -80,7 +80,7 @@ describe('the segments that lead to a timeline', () => {
     expect(diverged.map((segment) => belongs(segment, lineage, SIZE))).to.deep.equal([
       ...[true, true, false, false, false],
     ]);
-    // Whoever asks for the old timeline itself gets them.
+    // The diverged segments still belong to the old timeline's own lineage.
     const old = { timeline: 1, history: [] };
     expect(diverged.every((segment) => belongs(segment, old, SIZE))).to.equal(true);
   });

@@ -19,7 +19,7 @@ describe('the recovery window of a report', () => {
   const rows: readonly {
     readonly name: string;
     readonly report: WindowReport;
-    /** Earliest and latest, in segments. */
+    /** The earliest and latest points, measured in segments. */
     readonly points: readonly [number, number] | null;
     readonly because: RegExp | null;
     readonly isDisturbed: boolean;

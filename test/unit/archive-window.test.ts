@@ -18,7 +18,7 @@ interface World {
 const look = ({ inventory, backups, histories = {}, timeline = 1 }: World): RecoveryWindow =>
   windowOf({ segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups }, histories, timeline);
 
-/** `a to 8`, `a to 8, 2/8-9 missing`, or why not. */
+/** Formats a replay range as `a to 8, 2/8-9 missing`, or returns why the backup is unusable. */
 function tell(reach: BackupReach): string {
   if (reach.kind === 'unusable') return reach.because;
   const { backup: of, untilLsn, hole } = reach;
@@ -34,7 +34,7 @@ describe('the recovery window', () => {
   const rows: readonly (World & {
     readonly name: string;
     readonly tells: readonly string[];
-    /** Earliest, latest; then the gaps, from and to. */
+    /** The earliest and latest points, followed by the start and end of each gap. */
     readonly window: readonly (number | null)[];
   })[] = [
     {

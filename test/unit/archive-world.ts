@@ -1,4 +1,4 @@
-/** Positions, timelines and archives for the tests of the archive, counted in segments. */
+/** Builds LSNs, timelines and archives for tests. Positions are measured in segments. */
 import { type BaseBackup } from '../../src/core/archive/backups';
 import { merge, type Inventory } from '../../src/core/archive/inventory';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
@@ -14,16 +14,19 @@ export const left = (timeline: number, segments: number): TimelineLeft => ({
   endLsn: position(segments),
 });
 
-/** `[1, 0, 9], [2, 10, 20]`: timeline, first and last segment. */
+/** Builds an inventory from `[timeline, first segment, last segment]` tuples. */
 export const archive = (
   ...ranges: readonly (readonly [timeline: number, from: number, to: number])[]
 ): Inventory => merge(ranges.map(([timeline, from, to]) => ({ timeline, from, to })));
 
-/** Seven in the morning of some day. */
+/** The reference time for test backups: 07:00 UTC on an arbitrary day. */
 export const MORNING_MS = Date.UTC(2026, 10, 21, 7);
 export const HOUR_MS = 3_600_000;
 
-/** A full backup on timeline 1, from the middle of a segment to that of the next; by the hour. */
+/**
+ * Builds a full backup on timeline 1. It starts in the middle of segment `at`, `at` hours after the
+ * reference time, and ends one segment later.
+ */
 export function backup(id: string, at: number, change: Partial<BaseBackup> = {}): BaseBackup {
   return {
     id,

@@ -1,4 +1,6 @@
-/** Which dumps and damaged backups go, beside the base backups of archive-retention.test.ts. */
+/**
+ * Tests the retention of dumps and damaged backups. See archive-retention.test.ts for base backups.
+ */
 import { expect } from 'chai';
 import { lackingFiles } from '../../src/core/archive/lacking-files';
 import { SEGMENT_BYTES_DEFAULT as segmentBytes } from '../../src/core/archive/wal-files';
@@ -10,7 +12,7 @@ import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
 
 const time = (hour: number): string => new Date(MORNING_MS + hour * HOUR_MS).toISOString();
 
-/** `at`: hour and segment. */
+/** `at` is both the hour and the segment in which the backup starts. */
 const base = (id: string, at: number, changes: Partial<BackupSummary> = {}): BackupSummary => ({
   id,
   method: 'base',

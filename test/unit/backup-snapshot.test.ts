@@ -216,7 +216,7 @@ describe('copying a data directory', () => {
     return files.map(({ parentPath, name }) => join(parentPath, name).slice(to.length + 1)).sort();
   };
   const failing = (code: string): Error => Object.assign(new Error(code), { code });
-  /** As a file system would: at once, however large. */
+  /** Simulates file system cloning, which is immediate regardless of file size. */
   const cloning =
     (cloned: string[]): Clone =>
     async (source, copy) => {

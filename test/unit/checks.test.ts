@@ -17,7 +17,7 @@ interface Row {
   readonly name: string;
   readonly document: PostgresCluster;
   readonly others?: readonly OtherCluster[];
-  /** `path: message`, all of them. */
+  /** All expected findings, formatted as `path: message`. */
   readonly findings: readonly string[];
   /** A part of the first finding's hint. */
   readonly hint?: string;
@@ -51,7 +51,7 @@ const labelled = (name: string, labels: Record<string, string>, port?: number) =
   ...(port === undefined ? {} : { port }),
 });
 
-/** A sound pair, and two servers more. */
+/** Builds a valid two-server cluster with two additional, customizable servers. */
 const withLate = (
   pg3: Partial<Server>,
   pg4: Partial<Server>,
@@ -663,7 +663,7 @@ const commits = (name: string, value: string | boolean): Partial<PostgresCluster
   postgres: { version: 17, parameters: { [name]: value } },
 });
 
-/** pg1 to pg4; `upstreams` by server. */
+/** Builds a cluster of pg1 to pg4. `upstreams` maps each server to its upstream. */
 const tree = (
   upstreams: Readonly<Record<string, string>>,
   more: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {},
@@ -900,7 +900,7 @@ describe('checks', () => {
     });
   }
 
-  // Otherwise a value of the user's would be accepted and then silently not used.
+  // Without this check, the user's value would be accepted but silently ignored.
   for (const name of OWNED_PARAMETER_NAMES) {
     it(`refuses ${name}, which pgswarm writes itself`, () => {
       const findings = checkSpec(withPostgres({ parameters: { [name]: 'x' } }));

@@ -1,6 +1,6 @@
 /**
- * Goal: every rule decides when it should. Method: one row per case, a healthy pair with one thing
- * changed, and the rule that must decide. A rule that no row reaches fails the last test.
+ * Tests that each rule applies when it should. Each case changes one aspect of a healthy two-server
+ * cluster and names the expected rule. A separate test checks that every rule has a case.
  */
 import { expect } from 'chai';
 import { type WindowReport } from '../../src/core/archive/window-report';
@@ -46,7 +46,7 @@ import {
 } from '../support/world';
 
 const { pair, asked, checkpointing, stopping, promoting } = switchover();
-/** The data is in the folder of pg1 until the record says that pg2 has it. */
+/** pg2 has copied the shared data, but the state record still points to pg1's directory. */
 const sharedTaken = withReport(
   withState(withSpec(promoting, { sharedStorage: { path: '/mnt' } }), {
     volumes: { pg1: { volumeId: 'v1' } },
@@ -76,7 +76,7 @@ const sharedUntaken = withReport(
     postgres: { state: 'stopped', control: null, standbySignal: false },
   },
 );
-/** Nearer than `switchover.maxLag`, and too far for a short stop. */
+/** The lag is below `switchover.maxLag`, but too large to keep write downtime short. */
 const behindBy2MB = withReport(checkpointing, 'pg2', {
   postgres: {
     ...pair.observation.reports['pg2']!.report.postgres,
@@ -149,7 +149,7 @@ const withWindow = (situation: Situation, schedule: string): Situation =>
     update: { primary: 'automatic', window: { schedule, timeZone: 'UTC', forMs: 3_600_000 } },
   });
 
-/** The situation in which `rule` decides on the way from nothing. */
+/** Simulates cluster creation until `rule` applies. */
 function onTheWay(rule: string): Situation {
   let now = empty();
   for (let count = 0; count < 50; count += 1) {
@@ -161,7 +161,7 @@ function onTheWay(rule: string): Situation {
 
 const heard = onTheWay('initialise');
 
-/** After `pgswarm reclone`, before the server has said anything else. */
+/** Simulates the state after `pgswarm reclone`, before the server's next report. */
 function forgotten(situation: Situation, server: string): Situation {
   const { observation } = situation;
   const volumesForgottenAtMs = { [server]: observation.reports[server]!.seenAtMs };
@@ -184,12 +184,12 @@ const fresh = (volume: 'pg1' | 'pg2' | 'both'): Situation => {
     heard,
   );
 };
-/** Its control file says only where the last checkpoint was. */
+/** Simulates a killed server, whose control file records only the last checkpoint. */
 const killed = (situation: Situation, server: string, lsn: string): Situation =>
   withReport(situation, server, { postgres: stoppedReport('in production', lsn) });
 const services = pair.observation.swarm!.services;
 
-/** pg2 does not run: Swarm says that its node has no image. */
+/** Simulates pg2 failing to start because its node lacks the image. */
 const unfetched = (situation: Situation): Situation =>
   withSwarm(withReport(situation, 'pg2', null), {
     tasks: [
@@ -237,13 +237,13 @@ const YOUNGER_BACKUP: BackupSummary = {
   stoppedAt: '2026-01-01T00:00:05.000Z',
 };
 
-/** Its service is gone. */
+/** A task that is still running after its service was removed. */
 const STOPPING: TaskSeen = {
   ...{ id: 't1', service: 'pgswarm-orders-pg1', nodeId: 'id-n1', createdAt: '' },
   ...{ state: 'running', desiredState: 'remove', error: null },
 };
 
-/** Begun ten minutes before the present. */
+/** Builds a drill or preview that, by default, started ten minutes ago. */
 const rehearsing = (kind: 'drill' | 'preview', at = '2026-01-01T00:00:00.000Z'): TrialTask => ({
   request: { ...DRILL, kind },
   begun: {
@@ -323,7 +323,7 @@ const ORDER: RestoreWish = {
   at: '2026-01-01T00:10:00.000Z',
 };
 
-/** A restore of the primary of the pair. */
+/** Simulates an in-place restore on the primary. */
 const restoring = (task: Partial<RestoreTask>, report: Partial<Report> = {}): Situation =>
   withReport(
     withState(pair, {
@@ -1440,7 +1440,7 @@ const CASES: readonly Case[] = [
   { name: 'a healthy pair', situation: pair, rule: 'steady' },
 ];
 
-/** Sections with a file of cases of their own: failover, sync-rules, maintenance, configuration, endpoint-rules. */
+/** Rule sections that are tested in separate files. */
 const ELSEWHERE: readonly Section[] = [
   'failover',
   'contract',
@@ -1499,7 +1499,7 @@ describe('decide', () => {
     expect(JSON.stringify(findings)).to.include(
       'private: docker login r.example.com, then pgswarm install; without a registry: pgswarm image load r.example.com/pg:1',
     );
-    // Nobody can log in for an image that no registry has.
+    // A registry login cannot help with an image that exists only locally.
     const local = decide(unfetched(pair));
     expect(local.rule).not.to.equal('image-again');
     expect(JSON.stringify(local.findings)).to.include(

@@ -1,4 +1,4 @@
-/** What a role and a database of the spec need, by what is there. */
+/** Tests the SQL that reconciles existing roles and databases with the spec. */
 import { expect } from 'chai';
 import {
   databaseSettingStatements,

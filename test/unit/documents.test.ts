@@ -16,7 +16,7 @@ const SPEC = `spec:
     - { name: pg1, node: { hostname: n1 } }
 `;
 
-/** As the CLI does it: the text, and then the document, unless it could not be read. */
+/** Parses the text and, if that succeeds, validates the document, as the CLI does. */
 function findingsOf(text: string): readonly Finding[] {
   const parsed = parseDocument(text, 'orders.yaml');
   return parsed.findings.length > 0 ? parsed.findings : validate(parsed.document).findings;
@@ -460,7 +460,8 @@ describe('documents', () => {
 
     it('refuses a large file without parsing it', async () => {
       const path = join(folder, 'large.yaml');
-      // Ten megabytes of what takes a parser longest: it would be empty, not too large.
+      // These 10 MB of comments are slow to parse, and parsing them would report an empty file
+      // instead.
       writeFileSync(path, '#\n'.repeat(5 * 1024 * 1024));
       await expectQuick(500, async () =>
         msOf(() => {

@@ -16,7 +16,7 @@ const report = (server: string, changes: Partial<RouteReport> = {}): RouteReport
 const primary = (server: string, changes: Partial<RouteReport> = {}): RouteReport =>
   report(server, { serves: 'writes', ...changes });
 
-/** Names of those that clients are sent to, or why they wait. */
+/** Returns the names of the destination servers, or the reason why clients are paused. */
 const said = (kind: 'rw' | 'ro', ...reports: readonly RouteReport[]): string => {
   const route = routeFor(kind, reports);
   return route.kind === 'open' ? route.to.map(({ server }) => server).join(' ') : route.because;

@@ -64,7 +64,7 @@ function servers(...nodes: readonly string[]): readonly ServerSpec[] {
 }
 
 describe('what a spec promises, against what was measured', () => {
-  // Columns of the benchmark's page: fault, cluster, n, gap: median, min, max.
+  // The benchmark table's columns are fault, cluster, n, and median, minimum and maximum downtime.
   const page = readFileSync(join(__dirname, '../../docs/development/failover-figures.md'), 'utf8');
   const measured = page
     .split('\n')
@@ -83,7 +83,7 @@ describe('what a spec promises, against what was measured', () => {
       const [best = 0, , worst = 0] = outage(automatic(), fault);
       for (const row of rows) {
         const [least, most] = [Number(row[5]) * 1000, Number(row[6]) * 1000];
-        // A heartbeat has its own way.
+        // Allow for the delivery time of a heartbeat.
         expect(least).to.be.at.least(best - 100);
         expect(most).to.be.at.most(worst);
       }

@@ -1,4 +1,4 @@
-/** Goal: what is stored says its version; an earlier program opens all that it can, and touches nothing else. */
+/** Tests that stored data carries a format version, and that unsupported versions are rejected. */
 import { expect } from 'chai';
 import {
   FORMAT_VERSION,

@@ -1,4 +1,4 @@
-/** The files for Prometheus and Grafana name what the programs show, and pages that there are. */
+/** Tests that the Prometheus and Grafana files refer only to existing metrics and runbooks. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -61,7 +61,7 @@ describe('the files for monitoring', () => {
         ({ annotations }) => annotations.runbook_url === `docs/runbooks/${type}.md`,
       );
       expect(pages, type).to.not.be.empty;
-      // Of `Ready` there is something better: whether anybody accepts writes.
+      // The alert for `Ready` uses the more direct metric of whether a primary accepts writes.
       const named = pages.some(({ expr }) => expr.includes(`{type="${type}"}`));
       expect(named || type === 'Ready', type).to.equal(true);
     }

@@ -1,4 +1,4 @@
-/** What the operator concludes from the uploader's report. */
+/** Tests the status that the operator derives from the uploader's report. */
 import { expect } from 'chai';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';

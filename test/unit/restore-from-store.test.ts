@@ -1,4 +1,4 @@
-/** Downloads from, and listings of, a folder store that is damaged in various ways. */
+/** Tests downloading and listing a directory store with various kinds of damage. */
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -74,7 +74,7 @@ describe('reading an off-site store', () => {
     const text = forks.map((at, index) => `${index + 1}\t${position(at)}\treason\n`).join('');
     await put(`wal/histories/${historyFile(timeline)}-${hash(text)}`, Buffer.from(text), upload);
   };
-  /** Backup `b<number>`, which lies within that segment. */
+  /** Uploads backup `b<number>`, whose WAL lies within segment `number`. */
   const backup = async (
     timeline: number,
     number: number,

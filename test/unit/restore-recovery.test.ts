@@ -15,7 +15,10 @@ import { archive, left } from './archive-world';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;
 
-/** `FATAL: words` of the startup process; `client FATAL: words`; `command LOG: words`. */
+/**
+ * Parses a test log line of the form `[source] [LEVEL:] message`. The default source is the startup
+ * process.
+ */
 function entryOf(line: string): RecoveryLogEntry {
   const [, who = 'startup', level = 'LOG', message = line, , detail] =
     /^(?:(client|command|early) )?(?:(LOG|WARNING|FATAL): )?(.*?)(\| DETAIL: (.*))?$/.exec(line) ??

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { parseMark, type WalMark } from '../../src/core/restore/wal-marks';
 import { commitsBetween, judgeStop, type Stop } from '../../src/core/restore/whole';
 
-/** As pg_waldump 17 prints a `DROP DATABASE`, with a commit of somebody else while it makes its checkpoint. */
+/** pg_waldump 17 output for a `DROP DATABASE`, with a concurrent commit during its checkpoint. */
 const DROP = `
 rmgr: Standby     len (rec/tot):     50/    50, tx:          0, lsn: 0/01D88F00, prev 0/01D88E00, desc: RUNNING_XACTS nextXid 742 latestCompletedXid 741 oldestRunningXid 742
 rmgr: Heap        len (rec/tot):    160/   160, tx:          0, lsn: 0/02000028, prev 0/01D88F78, desc: INPLACE off: 4, blkref #0: rel 1664/0/1262 blk 0
@@ -13,7 +13,7 @@ rmgr: Transaction len (rec/tot):     34/    34, tx:        743, lsn: 0/02000140,
 rmgr: XLOG        len (rec/tot):    114/   114, tx:          0, lsn: 0/02000158, prev 0/02000120, desc: CHECKPOINT_ONLINE redo 0/2000100; tli 1; prev tli 1; fpw true; wal_level replica; xid 0:743; oid 24576; online
 rmgr: Database    len (rec/tot):     38/    38, tx:        742, lsn: 0/020001D0, prev 0/02000158, desc: DROP dir 1663/16384
 rmgr: Transaction len (rec/tot):     98/    98, tx:        742, lsn: 0/020001F8, prev 0/020001D0, desc: COMMIT 2026-12-18 17:42:12.487740 UTC; dropped stats: 1/16384/0; inval msgs: catcache 21 catcache 21; sync`;
-/** The same of version 15. */
+/** The same records in the format of version 15. */
 const DROP_15 = DROP.replaceAll('off: 4', 'off 4').replaceAll(
   /DELETE xmax: 742, off 4, .*?,/g,
   'DELETE off 4 flags 0x00 KEYS_UPDATED ,',

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { sessionOptions } from '../../src/core/postgres/session';
 
-/** As the server reads them (postinit.c, `pg_split_opts`). */
+/** Parses options as the server does (postinit.c, `pg_split_opts`). */
 const read = (options: string): Readonly<Record<string, string>> =>
   Object.fromEntries(
     options.split(/(?<!\\) ?-c /).flatMap((each) => {

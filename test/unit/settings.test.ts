@@ -45,7 +45,7 @@ const upstream: Upstream = {
   systemIdentifier: '1',
 };
 
-/** The value that PostgreSQL takes: the last one. */
+/** Returns a setting's last assignment, which is the one PostgreSQL uses. */
 function valueOf(text: string, name: string): string | undefined {
   const line = text.split('\n').findLast((each) => each.startsWith(`${name} = `));
   return line?.slice(name.length + 3);

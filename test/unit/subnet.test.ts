@@ -24,7 +24,7 @@ const SUBNETS = fc
     return { first: 0x0a00_c800 + address - (address % size), prefix };
   });
 
-/** The oracle: every single address. */
+/** Enumerates a subnet's addresses as a reference for the property tests. */
 const addressesOf = ({ first, prefix }: Subnet): Set<number> =>
   new Set(Array.from({ length: 2 ** (32 - prefix) }, (_, index) => first + index));
 

@@ -1,7 +1,9 @@
 import { expect } from 'chai';
 import { isStuck, keepsUp, mayBegin, type Summarizer } from '../../src/core/postgres/summaries';
 
-/** As in the one that was found: a segment was gone, and the summarizer asked for it for ever. */
+/**
+ * Reproduces an observed failure, in which the summarizer retried a removed segment indefinitely.
+ */
 const stuck: Summarizer = {
   isOn: true,
   pid: 61,

@@ -1,4 +1,4 @@
-/** Tables that are replicated by themselves: what a publication and a subscription of the spec need. */
+/** Tests the reconciliation of declared publications and subscriptions. */
 import { expect } from 'chai';
 import { slotOf } from '../../src/adapters/postgres/subscriptions';
 import { checkLogical } from '../../src/core/postgres/logical-checks';

@@ -1,4 +1,4 @@
-/** Which WAL in a standby's files is the upstream's, page by page and byte by byte. */
+/** Tests the comparison of a standby's WAL with its upstream's, by page and by byte. */
 import { expect } from 'chai';
 import { endBeforeHeader, originOf, partingOf } from '../../src/core/postgres/wal-page';
 

@@ -40,7 +40,7 @@ export interface RestoreNote {
   readonly phase: RestorePhase;
   /** How the restore deviates from the request. Absent or null if it does not. */
   readonly caveat?: string | null;
-  /** As in `RestorePlan`. */
+  /** Whether the recovery target appears to lie after the last WAL record. See `RestorePlan`. */
   readonly isBehindAll?: boolean;
 }
 
