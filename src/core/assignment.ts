@@ -163,7 +163,10 @@ export function positionsIn(view: View): Readonly<Record<string, Lsn>> {
   };
 }
 
-/** Pass no `late` for the primary: a delayed standby that was promoted must accept connections. */
+/**
+ * Callers must omit `late` for the primary, because a promoted delayed standby must accept
+ * connections.
+ */
 function settingsOf(spec: Spec, late: LateSpec | undefined): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
   const { network, archive, backup } = spec;
@@ -201,14 +204,14 @@ function logicalOf(
 }
 
 /**
- * Only these standbys need complete segments. Other standbys and their archives follow the open
- * segment.
+ * Only standbys that replicate from the archive need complete WAL segments. Other standbys and
+ * their archives receive the open segment.
  */
 const isFedFromArchives = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
 
 /**
- * While the old primary is being replaced, every server must answer a roll call and may give no
- * promises.
+ * While the old primary is being replaced, every server must report its WAL position (the roll
+ * call) and must stop extending the old primary's lease.
  */
 const rollCallOf = ({ change }: ClusterState): string | null =>
   change?.phase === 'electing' || change?.phase === 'stopping' ? change.id : null;

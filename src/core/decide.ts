@@ -150,8 +150,9 @@ function evaluate(view: View): Decision {
 }
 
 /**
- * What every rule with a condition finds, regardless of which rule acts or blocks. It is separate
- * from `decide`, which is on the failover path and stops as early as it can.
+ * Collects the findings of every rule that raises a condition, regardless of which rule acts or
+ * blocks. This is separate from `decide`, which is on the failover path and must return as early as
+ * possible.
  */
 export function diagnose(view: View, decision: Decision | null): readonly RuleFinding[] {
   const isDeleting = view.situation.record.deletion !== null;

@@ -31,7 +31,7 @@ export interface VolumeSeen {
 
 const MEGABYTE = 1024 * 1024;
 const GIGABYTE = 1024 * MEGABYTE;
-/** Most severe first. */
+/** The stages are ordered from most to least severe. */
 const STAGES = ['full', 'short', 'tight'] as const;
 /**
  * Hysteresis: a stage ends only when free space exceeds its threshold by this factor, so that
@@ -42,7 +42,10 @@ const RELIEF = 1.5;
 const REACTION_MS = 5000;
 /** Warn if the volume is forecast to fill up within this time. */
 const WARNED_MS = 60 * 60_000;
-/** No forecast above this free share: a new server's WAL and reserve grow quickly, then level off. */
+/**
+ * No forecast is made while more than this fraction is free, because a new server's disk usage
+ * grows quickly and then levels off.
+ */
 const NEARLY_EMPTY = 0.75;
 
 /** The free-space threshold of each stage, in bytes, for a volume of this size. */
@@ -72,7 +75,7 @@ export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
   return { sizeBytes, freeBytes, fullInMs, stage: STAGES.find(isIn) ?? 'ample' };
 }
 
-/** For example, `512MB of 20GB are free, at this rate it is full in about 40m`. */
+/** Formats disk space, such as `512MB of 20GB free, full in about 40m at the current rate`. */
 export function describeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
   const free = `${rough(freeBytes)} of ${rough(sizeBytes)} free`;
   return fullInMs === null ? free : `${free}, full in about ${spell(fullInMs)} at the current rate`;

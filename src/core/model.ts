@@ -164,7 +164,7 @@ function withoutReport(situation: Situation, service: string): Situation {
   return { ...situation, observation: { ...situation.observation, reports } };
 }
 
-/** Once the primary has restarted with new limits, the standbys no longer hold theirs back. */
+/** Standbys stop deferring their lowered limits once the primary has restarted with them. */
 function withLimitsReplayed(situation: Situation, { postgres }: Report): Situation {
   if (postgres.state !== 'primary' || postgres.pendingRestart.length > 0) return situation;
   return Object.entries(situation.observation.reports).reduce(
@@ -256,7 +256,7 @@ function declaredOf({ spec, state }: View, { declared }: Report): Pick<Report, '
   return { declared: { problem: null, passwordsChanged: [], ...declared, ...done, isDone: true } };
 }
 
-/** PostgreSQL copies the primary's failover slots. */
+/** Models PostgreSQL's synchronization of the primary's failover slots to a standby. */
 function copiesOf(
   { primary }: View,
   { report }: ServerView,
@@ -271,7 +271,7 @@ function copiesOf(
   return copies.length === 0 ? {} : { logicalSlots: [...own, ...copies] };
 }
 
-/** On shared storage every other server sees the data. */
+/** Models shared storage on which every idle server can read the primary's data. */
 function sharedOf({ state }: View, task: Task): Pick<Report, 'shared'> {
   if (task.kind !== 'idle') return {};
   const volumeId = state.volumes[task.holder]?.volumeId ?? null;

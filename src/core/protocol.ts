@@ -71,7 +71,7 @@ export const PROTOCOL_OF_KEYS = 6;
 export const PROTOCOL_OF_FOLLOWING = 6;
 /** First version that creates the roles and databases declared in the spec. */
 export const PROTOCOL_OF_DATABASES = 4;
-/** First version in which a primary does not need a promise from every peer. */
+/** First version in which a primary can extend its lease without reaching every peer. */
 export const PROTOCOL_OF_SKIPPING = 8;
 /** First version that can stream from another standby. */
 export const PROTOCOL_OF_CASCADING = 9;
@@ -251,7 +251,7 @@ export interface LogicalReport {
   readonly problem: string | null;
   /** Published tables that lack a replica identity: their number, and the first few names. */
   readonly withoutIdentity?: { readonly count: number; readonly names: readonly string[] };
-  /** In the spec's order. */
+  /** The subscriptions, in spec order. */
   readonly subscriptions: readonly {
     readonly name: string;
     readonly database: string;
@@ -562,7 +562,7 @@ export type Task =
       readonly checkpointFor: string | null;
       /** Set if PostgreSQL will be stopped after that CHECKPOINT. */
       readonly isAboutToStop?: true;
-      /** null: no lease is needed (`failover.mode: manual`). */
+      /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
       readonly contract: Contract | null;
       readonly sync: SyncSet | null;
       /** Restart PostgreSQL once for this request and report its completion. */
@@ -589,11 +589,11 @@ export type Task =
       readonly upstream: Upstream;
       /** Slots that are mirrored here, so that none is lost when this server is promoted. */
       readonly slots: readonly string[];
-      /** Has no effect on a standby, but applies from the first commit after a promotion. */
+      /** The synchronous set that applies from the first commit after this standby is promoted. */
       readonly sync: SyncSet | null;
       /**
-       * Likewise applies after a promotion. A list also enables synchronization of the primary's
-       * logical slots.
+       * The slots that logical subscribers wait for after this standby is promoted. A list also
+       * enables synchronization of the primary's logical slots.
        */
       readonly subscribersAwait?: readonly string[] | null;
       /**

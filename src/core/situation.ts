@@ -52,7 +52,7 @@ export interface View {
   /** Null if Swarm has not been observed yet or the observation is stale. */
   readonly swarm: SwarmSeen | null;
   readonly desired: Desired | null;
-  /** In the spec's order. */
+  /** The servers, in spec order. */
   readonly servers: readonly ServerView[];
   /** The primary according to the state record. */
   readonly primary: ServerView | null;
@@ -71,7 +71,10 @@ export interface ServerView {
   readonly nodeId: string | null;
   readonly nodeName: string | null;
   readonly nodeProblem: string | null;
-  /** Fresh report; null means unknown, never "stopped". */
+  /**
+   * The latest report if it is fresh. Null means that the state is unknown, not that the server is
+   * stopped.
+   */
   readonly report: Report | null;
   readonly lastSeenMs: number | null;
   /** The latest report, regardless of age. It may no longer be accurate. */

@@ -79,7 +79,7 @@ export interface ClusterState {
   /** The requested or running restore drill or preview. */
   readonly rehearsal: TrialTask | null;
   readonly lastDrill: TrialResult | null;
-  /** From the last conclusive remote drill. Local drills do not replace it. */
+  /** The finding of the last conclusive off-site drill. Local drills do not replace it. */
   readonly offSiteFinding?: DrillFinding;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
@@ -91,7 +91,7 @@ export interface ClusterState {
   readonly restoredTerms?: readonly number[];
   /** Terms that ended in a failover covered by synchronous replication; at most LOSSES_MAX. */
   readonly synchronousTerms?: readonly number[];
-  /** Newest last, at most LOSSES_MAX. */
+  /** The recorded data losses, newest last and limited to `LOSSES_MAX` entries. */
   readonly losses: readonly Loss[];
   /** A counter that provides unique ids for role changes, rollouts and restores. */
   readonly changes: number;
@@ -100,7 +100,7 @@ export interface ClusterState {
   /** The last aborted switchover, recorded to delay its retry. */
   readonly refusal: Refusal | null;
   readonly lastChange: LastChange | null;
-  /** Newest last, at most EVENTS_MAX. */
+  /** The cluster's events, newest last and limited to `EVENTS_MAX` entries. */
   readonly events: readonly ClusterEvent[];
   /** The id of each server's last interruption recorded in `events`; absent if none. */
   readonly interruptions?: Readonly<Record<string, string>>;
@@ -170,7 +170,7 @@ export interface Reclone {
 
 /** A rolling restart that the operator starts automatically for changes that require one. */
 export interface Rollout {
-  /** The reason as a clause, such as `max_connections must take effect`. */
+  /** The reason as a clause, such as `max_connections changed`. */
   readonly because: string;
   /**
    * How the primary is restarted:
@@ -237,7 +237,7 @@ export interface RoleChange {
   /** The new primary; null until a failover has chosen one. */
   readonly to: string | null;
   readonly phase: ChangePhase;
-  /** The reason as a clause, such as `its lease is over` or `declared in generation 4`. */
+  /** The reason as a clause, such as `its lease expired` or `declared in generation 4`. */
   readonly reason: string;
   /** Absent if the cause does not affect any decision. */
   readonly cause?: ChangeCause;
@@ -268,7 +268,7 @@ export interface RoleChange {
   readonly earlierTerms?: readonly number[];
 }
 
-/** `none` is proven: the new primary has every acknowledged commit. */
+/** `none` is used only if the new primary is proven to have every acknowledged commit. */
 export type LossVerdict = 'none' | 'unknown' | 'measured';
 
 export interface Refusal {
@@ -292,7 +292,7 @@ export interface LastChange {
   readonly endsAt?: Lsn;
   /** Copied from `RoleChange.isUnguarded`. */
   readonly isUnguarded?: true;
-  /** Only a lower bound while `loss` is `unknown`. */
+  /** The amount of WAL lost. This is only a lower bound while `loss` is `unknown`. */
   readonly lostBytes: number;
   /** Set for failovers since 0.3.0. */
   readonly loss?: LossVerdict;
@@ -302,7 +302,7 @@ export interface LastChange {
 }
 
 export interface ClusterEvent {
-  /** ISO 8601, the leader's wall clock. */
+  /** The time of the event on the leading operator's wall clock (ISO 8601). */
   readonly at: string;
   readonly term: number;
   /** The id of the deciding rule, or the command name for a user's action. */

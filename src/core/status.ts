@@ -97,7 +97,7 @@ export interface Status {
   readonly subscriptions?: readonly SubscriptionStatus[];
   /** Failover slots that are not synchronized to every standby; absent if there are none. */
   readonly unsafeSlots?: readonly UnsafeSlot[];
-  /** In the spec's order. */
+  /** The backup schedules, in spec order. */
   readonly schedules: readonly ScheduleStatus[];
   /** The rule id and explanation of the current decision. */
   readonly decision: { readonly rule: string; readonly because: string };
@@ -165,11 +165,11 @@ export interface ServerStatus {
   readonly replication?: ReplicationStatus;
   /** Why replay is blocked and how to resume it; absent if it is not blocked. */
   readonly replayHeldBy?: string;
-  /** Null if unknown. */
+  /** The client connection counts; null if unknown. */
   readonly connections: Connections | null;
   /** Disk space of the data volume; null if unknown. */
   readonly dataVolume: VolumeSpace | null;
-  /** Null if unknown. */
+  /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;
   /** Absent if the server is not reporting or predates 0.3.0. */
   readonly workers?: readonly WorkerReport[];

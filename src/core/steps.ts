@@ -62,7 +62,7 @@ export interface ForgetStep {
   readonly cluster: string;
 }
 
-/** The value itself is derived by the adapter from the root key, and is never in a step. */
+/** Describes a secret without its value, which the adapter derives from the root key. */
 export interface SecretDesired {
   readonly name: string;
   readonly cluster: string;

@@ -25,7 +25,7 @@ export const ready: Check = (view, context) => {
   return writeObstacle(primary, context) ?? met('the primary accepts writes');
 };
 
-/** Why a running primary cannot commit. */
+/** Explains why a running primary cannot commit, or returns null if it can. */
 function writeObstacle({ name, report }: ServerView, { objection }: CheckContext): Verdict | null {
   if (objection('Synchronous')?.reason === 'SyncStandbyMissing') {
     return failed('WritesBlocked', `commits on ${name} are waiting for a synchronous standby`);
@@ -67,7 +67,8 @@ export const synchronous: Check = ({ spec, state, primary }) => {
 
 export const primaryAsDeclared: Check = ({ spec, state }, { objection }) => {
   const found = objection('PrimaryAsDeclared');
-  // Waiting commands give up on `PrimaryDiverged`, which this switchover may be about to resolve.
+  // Report the switchover first: CLI commands stop waiting when they see `PrimaryDiverged`, which
+  // this switchover may be about to resolve.
   if (state.change?.kind === 'switchover' && found?.reason !== 'SwitchoverUnderWay') {
     return failed('SwitchoverUnderWay', `a switchover from ${state.change.from} is in progress`);
   }

@@ -24,7 +24,7 @@ export const objectsReady: Check = ({ swarm, desired, spec }) => {
   );
 };
 
-/** The rule `endpoint-waits` objects to every endpoint without a running task. */
+/** Endpoints without a running task are already reported by the `endpoint-waits` rule. */
 export const endpointReady: Check = ({ spec, swarm, desired }) => {
   if (spec.endpoint === undefined) return notConfigured('no endpoint is configured');
   const services = desired?.endpoints?.services ?? [];
@@ -42,7 +42,7 @@ export const endpointReady: Check = ({ spec, swarm, desired }) => {
   );
 };
 
-/** The rules object unless a running primary reports that it has applied every declaration. */
+/** The database rules already report declarations that a running primary has not applied. */
 export const databasesReady: Check = ({ spec, primary }) => {
   if ((spec.roles ?? spec.databases ?? spec.publications ?? spec.subscriptions) === undefined) {
     return notConfigured('no additional roles, databases or logical replication are declared');

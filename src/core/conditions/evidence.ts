@@ -28,14 +28,14 @@ export const ARCHIVE_LAG: Measurement = {
   worker: 'open-segment',
   maxAgeMs: 15_000,
 };
-/** The interval of this worker grows with the number of databases. */
+/** The maximum age is generous because the worker's interval grows with the number of databases. */
 export const COLLATIONS: Measurement = {
   what: 'its collation versions',
   worker: 'database-contents',
   maxAgeMs: 6 * 3_600_000,
 };
 
-/** A shorter failure does not invalidate the previous result. */
+/** A worker's last result remains valid until the worker has been failing for this long. */
 const FAILURE_TOLERANCE_MS = 15_000;
 
 export const seconds = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
@@ -78,7 +78,7 @@ export const isFresh = (report: Report | null, measurement: Measurement): boolea
 export const backupListStaleness = (report: Report): Verdict | null =>
   staleness(report, ARCHIVE_CONTENTS) ?? workerFailure(report, 'backup-catalogue');
 
-/** Null if the value is both present and recent. */
+/** Returns a verdict if the measured value is missing or stale, and null otherwise. */
 export const unlessMeasured = (
   report: Report,
   measurement: Measurement,
@@ -88,7 +88,7 @@ export const unlessMeasured = (
 
 type ServerCheck = (report: Report, server: ServerView) => Verdict | null;
 
-/** Null if every server reports and passes the check. */
+/** Returns the worst verdict, or null if every server is reporting and passes the check. */
 export const checkServers = (servers: readonly ServerView[], check: ServerCheck): Verdict | null =>
   worstOf(
     servers.map((server) =>

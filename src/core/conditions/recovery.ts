@@ -29,7 +29,7 @@ const readableArchives = ({ servers }: View): readonly Report[] =>
     .flatMap(({ report }) => report ?? [])
     .filter((report) => isFresh(report, ARCHIVE_CONTENTS));
 
-/** Copies that are known to exist and are neither damaged nor unverified. */
+/** Returns the backups that are known to exist and are neither damaged nor unverified. */
 export const usableBackups = (view: View): readonly BackupSummary[] =>
   readableArchives(view)
     .filter((report) => backupListStaleness(report) === null)
@@ -102,7 +102,7 @@ function withoutBaseBackup({ spec, state }: View): Verdict {
     : AWAITING_BACKUP;
 }
 
-/** The rule `drill-failed` objects if the last test failed. */
+/** A failed drill is reported by the `drill-failed` rule, so this check does not handle it. */
 export const restoreDrill: Check = ({ spec, state: { lastDrill, drillSchedule }, situation }) => {
   const passed = lastDrill === null ? null : `the last restore drill passed at ${lastDrill.at}`;
   if (spec.backup.drill?.schedule == null) {

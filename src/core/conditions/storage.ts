@@ -1,4 +1,6 @@
-/** Conditions on each server's volumes and data. The rules object to bad measurements. */
+/**
+ * Conditions on each server's volumes and data. Unhealthy measurements are reported by the rules.
+ */
 import { isShared } from '../shared-storage/shared-storage';
 import {
   ARCHIVE_CONTENTS,

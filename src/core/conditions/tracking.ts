@@ -14,15 +14,20 @@ export interface Condition {
 
 export interface TrackedCondition {
   readonly condition: Condition;
-  /** On the leader's monotonic clock; null while there is evidence. */
+  /**
+   * When evidence went missing, on the leading operator's monotonic clock; null while it is
+   * available.
+   */
   readonly unknownSinceMs: number | null;
 }
 
-/** Long enough to replace a container and take its first measurements. */
+/** The grace period is long enough to replace a container and take its first measurements. */
 export const GRACE_MS = 60_000;
 export const AWAITING_EVIDENCE = 'AwaitingEvidence';
 
-/** Without history there is no grace period. */
+/**
+ * Converts a verdict directly. No grace period applies, because the previous condition is unknown.
+ */
 export const conditionOf = ({ type, kind, reason, message }: ConditionVerdict): Condition => ({
   type,
   status: kind === 'met' || kind === 'inactive' ? 'True' : 'False',

@@ -27,19 +27,25 @@ export interface Troubles {
 }
 
 export interface SourceTrouble {
-  /** Stable word in CamelCase. */
+  /** A stable CamelCase identifier. */
   readonly reason: string;
   readonly message: string;
 }
 
 export interface CheckContext extends Troubles {
-  /** The rules' diagnosis of a condition. The absence of an objection is not evidence. */
+  /**
+   * Returns the failure that the rules report for a condition. Null does not prove that the
+   * condition holds.
+   */
   readonly objection: (type: ConditionType) => Verdict | null;
 }
 
 export type Check = (view: View, context: CheckContext) => Verdict;
 
-/** The only reason that means "verified". */
+/**
+ * The reason of a verified condition. Any other reason on a True condition means that it was not
+ * verified.
+ */
 export const VERIFIED = 'AsDeclared';
 
 const verdict =

@@ -30,7 +30,9 @@ interface Definition {
   readonly check: Check;
   /** Replaces the check until the cluster has been initialized. */
   readonly whileCreating?: Verdict;
-  /** The check runs even if a rule objects. By default, an objection is the verdict. */
+  /**
+   * Runs the check even if a rule reports a failure. By default, that failure becomes the verdict.
+   */
   readonly overridesRules?: true;
   /** The cluster serves clients as declared even if the condition is False. */
   readonly isPrecaution?: true;

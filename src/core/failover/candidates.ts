@@ -73,8 +73,8 @@ export function judgeCandidates(view: View): Judgement {
 function judgeOnSharedStorage(view: View, knownLsn: Lsn | null): Judgement {
   const fit: Candidate[] = [];
   const rejected: Rejection[] = [];
-  // A primary that has not copied the data yet has never held a lease and cannot be running on
-  // promises, so candidates need not be its peers.
+  // A primary that has not copied the data yet has never held a lease, so its peers cannot have
+  // extended one. Candidates therefore need not be its peers.
   const hasData = holderOf(view.state) === view.state.primary;
   const placed = hasData ? view : { ...view, state: { ...view.state, contract: null } };
   for (const server of view.servers) {
@@ -243,7 +243,10 @@ function flawOfData({ asStandby, report }: ServerView, { state }: View): Flaw | 
   return because === null ? null : lasting(because);
 }
 
-/** The LSN of a standby that replayed stray WAL is meaningless, even if it is the highest. */
+/**
+ * The LSN of a standby that replayed WAL that its primary never wrote is meaningless, even if it is
+ * the highest.
+ */
 const strayFrom = (strayLsn: Lsn | undefined): string | null =>
   strayLsn === undefined
     ? null

@@ -1,8 +1,8 @@
 /**
- * The contract defines the conditions under which a term's primary accepts writes. While it is
- * being changed, the primary's copy may differ from the state record, but only in the safe
- * direction: the primary knows at least the recorded peers, its lease is no longer, and it skips no
- * more peers. See docs/development/decisions/007.
+ * The lease contract defines the conditions under which a primary accepts writes. During a change,
+ * the primary's copy may differ from the state record, but only in the safe direction: the primary
+ * must know all recorded peers, and neither its lease duration nor its `maySkip` may exceed the
+ * recorded value. See docs/development/decisions/007.
  */
 import { isFed } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
@@ -14,7 +14,7 @@ import { type ServerSpec } from '../spec/spec';
 /** A peer that has not reported for this long is removed from the contract. */
 const PEER_SILENCE_MAX_MS = 60_000;
 
-/** The number of peers whose promise the primary does not need. */
+/** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
 export const skippedBy = (contract: Contract | null): number => contract?.maySkip ?? 0;
 
 /** The contract that the spec currently requires; null means no lease. */
@@ -64,8 +64,8 @@ export function narrowedContract(view: View): Contract | null {
   if (wanted === null || recorded === null) return null;
   const ttlMs = Math.max(recorded.ttlMs, wanted.ttlMs);
   const [skipped, toSkip] = [skippedBy(recorded), skippedBy(wanted)];
-  // Keep all peers until the primary has confirmed the lower `maySkip`. Otherwise too few might
-  // remain to prove that it cannot run on promises.
+  // Keep all peers until the primary has confirmed the lower `maySkip`. Otherwise, too few might
+  // remain to prove that its lease has not been extended.
   if (toSkip < skipped) return skipping(skipped, { ttlMs, peers: recorded.peers });
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
   return skipping(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });

@@ -5,7 +5,7 @@ import { type LastChange, type Loss, type LossVerdict } from '../state';
 export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
   loss ?? (kind === 'failover' ? 'unknown' : 'none');
 
-/** Whether a failover lost, or may have lost, acknowledged commits with this entry. */
+/** Whether the entry describes acknowledged commits that a failover lost or may have lost. */
 export const isDataLoss = ({ isGivenUp, isUnacknowledged }: Loss): boolean =>
   isGivenUp !== true && isUnacknowledged !== true;
 
@@ -18,7 +18,7 @@ export function lostBytesOf(losses: readonly Loss[]): number {
   return [...byTerm.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/** The combined loss of these terms. */
+/** Summarizes the data lost in the given terms. */
 export function lossInTerms(
   losses: readonly Loss[],
   terms: readonly number[],

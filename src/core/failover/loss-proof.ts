@@ -20,7 +20,8 @@ export function proofAtPromotion(view: View, receivedLsn: Lsn): LossProof | null
       ? null
       : 'shared-storage';
   }
-  // The election then skips the quorum and timeline checks, so positions prove nothing.
+  // If the user accepts data loss, the election skips the quorum and timeline checks, so the LSNs
+  // prove nothing.
   if (request?.acceptsLoss === true) return null;
   const end = endOfStopped(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return 'clean-shutdown';

@@ -132,19 +132,20 @@ function whyGone(view: View, { lastSeenMs, report }: ServerView): string | null 
   if (report !== null || state.contract === null || !isLeaseOver(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < RECEPTION_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
-  // A primary with enough promises from its peers keeps running without a leading operator.
+  // Peers can extend the primary's lease without a leading operator, so expiry alone is not
+  // sufficient.
   return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease expired' : null;
 }
 
-/** Whether it is certain that the primary cannot be running on its peers' promises. */
+/** Whether it is certain that the primary's peers have not extended its lease. */
 const isRuledOut = (view: View): boolean => haveAllExited(view) || ruledOutNow(view).isCertain;
 
-/** Whether a roll call could prove that the primary is not running on promises. */
+/** Whether querying the peers could prove that they have not extended the primary's lease. */
 const isWithinReach = (view: View): boolean => haveAllExited(view) || canBeRuledOut(view);
 
 /**
- * Describes the peers that must still respond when an unreachable primary's lease has expired but
- * it may be running on promises. Returns null if that is not what blocks the failover.
+ * Describes the peers that must still confirm that they have not extended an unreachable primary's
+ * expired lease. Returns null if the failover is not waiting for such a confirmation.
  */
 export function doubtedBy(view: View): string | null {
   const { state, spec, primary, situation, nowMs } = view;
@@ -174,6 +175,7 @@ function whyUnusable(view: View, { report, asPrimary }: ServerView): WhyLost | n
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
   const words = problem?.message ?? `PostgreSQL is ${postgres.state}`;
+  // Earlier operators parse this prefix in the stored reason, so its wording must not change.
   return { reason: `it cannot run: ${words}`, cause: 'unusable' };
 }
 
@@ -194,7 +196,7 @@ function isBeingRestarted(
   return postgres.state === 'stopped' || restartedFor === state.restart.id;
 }
 
-/** How long the primary has had its task without accepting writes, minus `failover.delay`. */
+/** Returns how long the assigned primary has not accepted writes, minus `failover.delay`. */
 function downMs({ situation, nowMs, spec }: View): number {
   const { acceptedAtMs, obeyingSinceMs } = situation.observation;
   const sinceMs = Math.max(acceptedAtMs ?? 0, obeyingSinceMs ?? nowMs);

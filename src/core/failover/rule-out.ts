@@ -1,8 +1,8 @@
 /**
- * Determines whether an unreachable primary could still be running on promises. It needs promises
- * from all but `maySkip` peers, so it is ruled out once `maySkip + 1` peers have no active promise
- * and will give none. Only peers in the state record count; they are a subset of those that the
- * primary knows.
+ * Determines whether the peers of an unreachable primary could still be extending its lease. The
+ * primary needs promises from all but `maySkip` peers, so it must have stopped once `maySkip + 1`
+ * peers have no active promise and will give none. Only peers in the state record count; they are a
+ * subset of those that the primary knows.
  */
 import { type ServerView, type View } from '../situation';
 import { skippedBy } from './contract';
@@ -27,16 +27,16 @@ export const ruledOutFor = (rollCall: string, view: View): RuledOut =>
   });
 
 /**
- * Whether a roll call could rule the primary out: either enough peers are reporting, or `maySkip`
- * is 0 and any candidate's answer suffices.
+ * Whether a roll call could prove that the primary has stopped. Either enough peers must be
+ * reporting, or `maySkip` must be 0, in which case any candidate's response suffices.
  */
 export const canBeRuledOut = (view: View): boolean =>
   skippedBy(view.state.contract) === 0 ||
   ruledOutBy(view, ({ report }) => report !== null).isCertain;
 
 /**
- * The message for a primary whose lease has expired but that may be running on promises. `missing`
- * names the peers whose answers are needed.
+ * Explains that failover is blocked because peers may have extended the primary's lease. `missing`
+ * names the peers that must respond.
  */
 export const inDoubt = ({ state, spec }: View, missing: string): string =>
   `${state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}; if ${state.primary ?? ''} is certainly down, run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;

@@ -21,7 +21,7 @@ export interface Contacts {
   readonly hungUpAtMs: Readonly<Record<string, number>>;
 }
 
-/** Keyed by Swarm task id. */
+/** The container exits that Swarm has reported, keyed by task ID. */
 export type Endings = Readonly<
   Record<string, { readonly endedAtMs: number; readonly isMistaken: boolean }>
 >;

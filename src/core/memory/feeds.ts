@@ -16,7 +16,7 @@ export interface Feed {
   };
 }
 
-/** Keyed by server. Only servers that run as standbys have an entry. */
+/** Maps server names to their upstream connections. Only running standbys have an entry. */
 export type Feeds = Readonly<Record<string, Feed>>;
 
 /** A standby that has not reconnected within this time is not expected to recover unaided. */

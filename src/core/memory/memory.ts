@@ -17,7 +17,7 @@ import { NO_VOLUMES, volumesRead, volumesRemoved, type Volumes } from './volumes
 import { gapBegun, gapReported, NO_GAP, type WriteGap } from './write-gap';
 
 export interface Memory {
-  /** Like all times in this structure, on the leading operator's monotonic clock. */
+  /** When this operator became the leader. All times in this structure use its monotonic clock. */
   readonly leadingSinceMs: number;
   /** The term whose leases are tracked; null until this operator has taken over the cluster. */
   readonly term: number | null;

@@ -3,7 +3,7 @@ import { type SeenReport } from '../observation';
 import { type Report } from '../protocol';
 
 export interface Reports {
-  /** Keyed by server. */
+  /** The latest report of each server, keyed by server name. */
   readonly newest: Readonly<Record<string, SeenReport>>;
   /** The highest sequence number received, keyed by server and boot id. */
   readonly sequences: Readonly<Record<string, number>>;

@@ -1,7 +1,7 @@
 /** Tracks since when each standby has been streaming without interruption. */
 import { type Report } from '../protocol';
 
-/** Keyed by server. */
+/** Maps each standby's name to the time at which it started streaming. */
 export type Streams = Readonly<Record<string, number>>;
 
 /**

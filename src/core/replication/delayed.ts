@@ -56,7 +56,7 @@ export function isKeepingUp({ name, spec, asStandby }: ServerView, view: View): 
   return view.nowMs - sinceMs <= spec.late.applyDelayMs + SHIPPING_MAX_MS;
 }
 
-/** Status text, such as `from the archive, delayed by 1h on purpose`. */
+/** Returns status text, such as `from the archive, delayed by 1h`. */
 export function describeFeed({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;

@@ -238,7 +238,10 @@ export function nextSyncStep(sync: SyncState, target: SyncSet | null, seen: Sync
     : { kind: 'await-flush', behind };
 }
 
-/** A term starts with no guarantee, because earlier commits may exist only on the new primary. */
+/**
+ * A new term starts without a durability guarantee, because earlier commits may exist only on the
+ * new primary.
+ */
 export const syncOfTerm = (wanted: SyncSet | null): SyncState => ({ ...ASYNCHRONOUS, wanted });
 
 function changedTo(target: SyncSet | null, guaranteed: SyncSet | null): SyncState {

@@ -15,6 +15,9 @@ export function turnOf({ restart, primary }: ClusterState): string | null {
 export const isToBeRelieved = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && turnOf(state) === state.primary;
 
-/** The reason given for the switchover that precedes the primary's restart. */
+/**
+ * Returns the reason for the switchover that precedes the primary's restart. The wording must not
+ * change, because earlier operators compare it with the stored reason after a rollback.
+ */
 export const reasonOfTurn = ({ primary, restart }: ClusterState): string =>
   `${primary ?? ''} has its turn: ${restart?.rollout?.because ?? ''}`;

@@ -43,8 +43,9 @@ interface Election extends InFlight {
 }
 
 /**
- * Describes the peers whose roll call answers are still required; empty if none are. They matter
- * when lease expiry is the only evidence, because the old primary could be running on promises.
+ * Describes the peers that must still answer the roll call, or returns an empty string. Their
+ * answers matter when lease expiry is the only evidence, because they could have extended the old
+ * primary's lease.
  */
 function whoMustAnswer(found: Election, view: View): string {
   const { contract, request } = view.state;

@@ -176,7 +176,7 @@ export const objectRules: readonly Rule[] = [
     because: (rival, view) =>
       `${view.spec.network.subnet} overlaps ${rival.subnets.join(', ')}, the subnet of the network ${rival.name}: ${rivalRemedy(view)}`,
     condition: notReady('SubnetTaken'),
-    // No server can start without the network.
+    // Later rules are blocked because no server can start without the network.
     blocks: true,
   }),
   rule<WrongNetwork>({

@@ -58,7 +58,7 @@ interface Fact {
 interface Place {
   /** The field name in the Docker API. */
   readonly field: string;
-  /** Readable path so far. */
+  /** The display names of the path segments that lead to this field. */
   readonly words: readonly string[];
   readonly within: string | null;
 }
@@ -138,8 +138,8 @@ const WORDS: Readonly<Record<string, string>> = {
 const UNORDERED: ReadonlySet<string> = new Set(['Aliases', 'CapabilityDrop']);
 
 /**
- * Not compared, only written with the next update of the service. Otherwise, upgrading the
- * operators would restart the endpoints of 0.2.0 and disconnect their clients.
+ * These fields are not compared, and are written only with the next service update. Otherwise,
+ * upgrading the operators would restart the endpoints of 0.2.0 and disconnect their clients.
  */
 const DEFERRED: ReadonlySet<string> = new Set(['Sysctls']);
 

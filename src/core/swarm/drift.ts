@@ -84,8 +84,8 @@ export function driftOfPrimary(view: View): Drift | null {
 }
 
 /**
- * A working primary must wait its turn, whereas an update may fix a failed one. A primary that is
- * not reporting counts as working while its task runs.
+ * A healthy primary is updated last, whereas a failed primary may be fixed by an update. A primary
+ * that is not reporting counts as healthy while its task is running.
  */
 export const isWorkingPrimary = (server: ServerView, { primary }: View): boolean =>
   server === primary &&

@@ -97,7 +97,7 @@ export function withLogRotation(spec: ServiceSpecDesired): ServiceSpecDesired {
   return { ...spec, TaskTemplate: { ...template, LogDriver: ROTATED } };
 }
 
-/** 100 MB for each container. */
+/** Limits each container's logs to 100 MB. */
 export const ROTATION = { 'max-size': '20m', 'max-file': '5' } as const;
 export const ROTATING_DRIVER = 'json-file';
 const ROTATED = { Name: ROTATING_DRIVER, Options: ROTATION };

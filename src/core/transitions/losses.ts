@@ -23,8 +23,9 @@ interface Assessment {
 }
 
 /**
- * Records an unknown loss unless there is a proof. This belongs in the same write that names the new
- * primary: if that server fails too, its promotion is never recorded as finished.
+ * Records a loss of unknown size unless the failover is proven lossless. This must be part of the
+ * write that names the new primary, because the promotion is never recorded as finished if that
+ * server fails too.
  */
 export function lossAssessed(
   state: ClusterState,

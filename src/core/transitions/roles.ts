@@ -231,7 +231,10 @@ const withoutTerms = (request: PromotionRequest): PromotionRequest => ({
   primaryIsDead: false,
 });
 
-/** The primary is alive, so the user's confirmations of its death and of data loss are void. */
+/**
+ * Clears `primaryIsDead` and `acceptsLoss` from the promotion request, because the primary is still
+ * running.
+ */
 export const termsEnded = (state: ClusterState): ClusterState =>
   state.request === null ? state : { ...state, request: withoutTerms(state.request) };
 
