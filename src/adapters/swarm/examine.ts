@@ -184,6 +184,7 @@ interface NodeDetails extends NodeAnswer {
   readonly Description: NodeAnswer['Description'] & {
     readonly Platform?: { readonly Architecture?: string; readonly OS?: string };
     readonly Engine?: { readonly EngineVersion?: string };
+    readonly Resources?: { readonly MemoryBytes?: number };
   };
   readonly ManagerStatus?:
     (NodeAnswer['ManagerStatus'] & { readonly Reachability?: string }) | null;
@@ -192,6 +193,7 @@ interface NodeDetails extends NodeAnswer {
 function nodeExamined(node: NodeDetails): NodeExamined {
   const { Platform: platform, Engine: engine } = node.Description;
   const seen = nodeSeen(node);
+  const memoryBytes = node.Description.Resources?.MemoryBytes;
   const kind = [platform?.OS, platform?.Architecture].filter(Boolean).join('/');
   return {
     ...seen,
@@ -200,6 +202,7 @@ function nodeExamined(node: NodeDetails): NodeExamined {
     reachability: seen.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
     engineVersion: textOf(engine?.EngineVersion),
     platform: textOf(kind),
+    ...(memoryBytes === undefined ? {} : { memoryBytes }),
   };
 }
 
