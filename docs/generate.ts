@@ -1,6 +1,6 @@
 /**
- * Writes the parts of the documentation that follow from the code: the decision table, the state
- * machines, the command line and the metrics. `npm run generate`; test/tidy proves that they are fresh.
+ * Generates the reference pages for rules, state machines, commands and metrics. Run it with
+ * `npm run generate`. The tests in test/tidy check that the pages are up to date.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import { workerMachine } from '../src/instance/workers/worker-machine';
 const ROOT = join(__dirname, '..');
 
 export interface GeneratedDocument {
-  /** Relative to the package. */
+  /** The path relative to the package root. */
   readonly path: string;
   readonly text: string;
 }
@@ -29,32 +29,33 @@ export const generateDocuments = (): readonly GeneratedDocument[] => [
 ];
 
 const SECTIONS: Readonly<Record<Section, string>> = {
-  deletion: 'Only for a cluster that is being deleted; nothing else is looked at then.',
-  safety: 'What must be known before anything is done.',
-  failover: 'The primary is lost, or was: who takes over, and what is waited for.',
-  switchover: 'A change of primary that is under way goes before everything else.',
-  contract: 'What the record relies on, and what a change of role has left to be written down.',
-  synchronous: 'Which standbys a commit waits for, and what a failover may rely on.',
-  objects: 'The cluster’s objects in Swarm.',
-  bootstrap: 'From nothing, or from kept volumes, to a first primary.',
-  configuration: 'Settings and images on their way to running servers.',
-  maintenance: 'What a person does to single servers.',
-  servers: 'The servers of a running cluster.',
-  endpoints: 'One address for all clients, when the spec asks for it.',
-  keys: 'Other keys and passwords, while the root key is being changed.',
-  archive: 'The WAL archive of every server.',
-  restore: 'A point to which the cluster is restored in place, until a person has decided.',
-  backup: 'Backups that people and schedules ask for.',
-  request: 'What the user asks for, once everything else is in order.',
+  deletion: 'These rules delete a cluster. No other rules act during a deletion.',
+  safety: 'These rules check the preconditions for all other actions.',
+  failover: 'These rules detect a failed primary and choose its replacement.',
+  switchover: 'These rules complete or abort a change of primary before other work continues.',
+  contract:
+    'These rules maintain the lease settings and record the results of a change of primary.',
+  synchronous: 'These rules select the synchronous standbys and maintain the durability guarantee.',
+  objects: "These rules reconcile the cluster's Swarm networks, secrets and services.",
+  bootstrap: 'These rules start the first primary, from empty or existing volumes.',
+  configuration: 'These rules roll out settings and images to running servers.',
+  maintenance: 'These rules carry out maintenance requests for individual servers.',
+  servers: 'These rules monitor the servers of a running cluster.',
+  endpoints: 'These rules manage the endpoint services, if the spec declares an endpoint.',
+  keys: 'These rules replace keys and passwords during a root key rotation.',
+  archive: 'These rules monitor WAL archiving, off-site copies and disk space.',
+  restore: 'These rules run an in-place restore until a user accepts or undoes it.',
+  backup: 'These rules run manual and scheduled backups.',
+  request: 'These rules handle user requests when no other work takes precedence.',
 };
 
-/** Rules of one section that follow each other in the table. */
+/** Consecutive rules that belong to the same section. */
 interface Group {
   readonly section: Section;
   readonly rules: readonly Rule[];
 }
 
-function groupsOf(rules: readonly Rule[]): readonly Group[] {
+function groupBySection(rules: readonly Rule[]): readonly Group[] {
   return rules.reduce<readonly Group[]>((groups, rule) => {
     const last = groups.at(-1);
     if (last?.section !== rule.section) {
@@ -65,7 +66,7 @@ function groupsOf(rules: readonly Rule[]): readonly Group[] {
 }
 
 function renderRules(): string {
-  const sections = groupsOf(RULES).map(({ section, rules }, index, groups) => {
+  const sections = groupBySection(RULES).map(({ section, rules }, index, groups) => {
     const isFirst = groups.findIndex((group) => group.section === section) === index;
     const rows = rules.map(
       ({ id, about }) =>
@@ -75,19 +76,19 @@ function renderRules(): string {
       `## ${section}${isFirst ? '' : ', continued'}`,
       '',
       ...(isFirst ? [SECTIONS[section], ''] : []),
-      '| | rule | what it is for |',
+      '| | Rule | Description |',
       '| --: | --- | --- |',
       ...rows,
     ].join('\n');
   });
-  return `# The rules
+  return `# Operator rules
 
 Generated from \`src/core/rules\` by \`npm run generate\`.
 
-The operator decides by this table, in this order. The first rule that has something to do decides;
-a rule that can only wait raises its condition and lets the rules after it act. When none matches,
-the decision is \`steady\`. Ids are stable: they are in logs, events, \`pgswarm why\` and
-\`pgswarm plan\`.
+The operator evaluates these rules in order. The first rule that returns steps determines the
+decision. A waiting rule can raise a condition, and later rules can still act unless it blocks them.
+If no rule matches, the decision is \`steady\`. Rule IDs are stable across releases, and appear in
+logs, events and JSON output.
 
 ${sections.join('\n\n')}
 `;
@@ -100,34 +101,34 @@ function renderMachines(): string {
     apply: () => Promise.resolve('done'),
     failed: () => 'transient',
   });
-  return `# The state machines
+  return `# State machines
 
-Generated from the machines themselves by \`npm run generate\`. The first two take their actions from
+Generated from the machine definitions by \`npm run generate\`. The first two take their actions from
 \`decide\` (the operator, see [the rules](rules.md)) or \`nextAction\` (the instance manager).
 
-## The operator’s loop, one per cluster
+## Operator reconciliation loop (one per cluster)
 
-${mermaid(cluster)}
+${renderStateDiagram(cluster)}
 
-## The instance’s life, one per server
+## Instance manager lifecycle (one per server)
 
-${mermaid(lifecycleMachine)}
+${renderStateDiagram(lifecycleMachine)}
 
-## A background worker of the instance manager
+## Background worker
 
-A run that makes no progress is aborted and reported, and remains \`running\` until it has settled.
+A run that makes no progress is aborted and reported, and remains \`running\` until it returns.
 
-${mermaid(workerMachine)}
+${renderStateDiagram(workerMachine)}
 `;
 }
 
-/** Mermaid's state diagram: one arrow per transition to another state, with its guard. */
-function mermaid({ root }: { readonly root: AnyStateNode }): string {
+/** Renders a Mermaid state diagram with one arrow for each transition that has a target. */
+function renderStateDiagram({ root }: { readonly root: AnyStateNode }): string {
   const arrows = [...Object.values(root.states), root].flatMap((node) =>
     [...[...node.transitions.values()].flat(), ...(node.always ?? [])].flatMap((transition) =>
       (transition.target ?? []).map((target) => {
         const guard = typeof transition.guard === 'string' ? ` [${transition.guard}]` : '';
-        return `  ${node === root ? 'anyState' : node.key} --> ${target.key}: ${labelOf(String(transition.eventType))}${guard}`;
+        return `  ${node === root ? 'anyState' : node.key} --> ${target.key}: ${formatEventLabel(String(transition.eventType))}${guard}`;
       }),
     ),
   );
@@ -136,13 +137,13 @@ function mermaid({ root }: { readonly root: AnyStateNode }): string {
   return ['```mermaid', ...lines, '```'].join('\n');
 }
 
-/** xstate's internal names of events, in words. */
-function labelOf(text: string): string {
+/** Converts an internal xstate event name to a readable label. */
+function formatEventLabel(text: string): string {
   if (text.startsWith('xstate.done')) return 'done';
   if (text.startsWith('xstate.error')) return 'failed';
   const delay = /^xstate\.after\.([^.]+)/.exec(text)?.[1];
   if (delay !== undefined) return `after ${delay}`;
-  return text === '' ? 'at once' : text;
+  return text === '' ? 'immediately' : text;
 }
 
 if (require.main === module) {

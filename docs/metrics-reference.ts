@@ -1,43 +1,46 @@
-/** The reference of all metrics, made from the families that the programs expose. */
+/** Generates the metrics reference from the metric definitions. */
 import { clusterFamilies } from '../src/core/metrics/cluster';
 import { type Families } from '../src/core/metrics/family';
 import { instanceEventFamilies, instanceFamilies } from '../src/core/metrics/instance';
 import { operatorEventFamilies, operatorFamilies } from '../src/core/metrics/operator';
 import { processFamilies } from '../src/core/metrics/process';
 
-export const renderMetrics = (): string => `# The metrics
+export const renderMetrics = (): string => `# Metrics
 
-Generated from \`src/core/metrics\` by \`npm run generate\`. How to collect them:
-[monitoring](../manual/monitoring.md). What has no value at the moment is absent, never 0.
+Generated from \`src/core/metrics\` by \`npm run generate\`. See
+[Monitoring](../manual/monitoring.md) for the Prometheus setup. A metric whose value is unknown is
+omitted rather than reported as 0.
 
-## The operator
+## Operator
 
-Every operator tells these of itself.
+Every operator exports these metrics about itself.
 
-${table({ ...operatorFamilies, ...operatorEventFamilies })}
+${renderTable({ ...operatorFamilies, ...operatorEventFamilies })}
 
-The one that leads tells these of every cluster: the figures of \`pgswarm status\`.
+The leading operator exports these metrics for each cluster. They match \`pgswarm status\`.
 
-${table(clusterFamilies)}
+${renderTable(clusterFamilies)}
 
-## The instance manager
+## Instance manager
 
-Every one tells these of itself, with the labels \`cluster\` and \`server\`, also when no operator is
-there.
+Every instance manager exports these metrics with the labels \`cluster\` and \`server\`, even if
+no operator is running.
 
-${table({ ...instanceFamilies, ...instanceEventFamilies })}
+${renderTable({ ...instanceFamilies, ...instanceEventFamilies })}
 
-## Both
+## Process metrics
 
-${table(processFamilies)}
+Operators and instance managers both export these metrics.
+
+${renderTable(processFamilies)}
 `;
 
-function table(families: Families): string {
+function renderTable(families: Families): string {
   const rows = Object.entries(families).map(([name, { kind, labels, help }]) => {
     const shown = labels.map((label) => `\`${label}\``).join(', ');
     return `| \`${name}\` | ${kind} | ${shown} | ${help} |`;
   });
-  return ['| metric | kind | labels | what it is |', '| --- | --- | --- | --- |', ...rows].join(
+  return ['| Metric | Type | Labels | Description |', '| --- | --- | --- | --- |', ...rows].join(
     '\n',
   );
 }
