@@ -8,18 +8,18 @@ const messages = (spec: SpecDraft, images?: string, sources?: string): readonly 
   );
 const restoredFrom = (volume: string): SpecDraft => ({ bootstrap: { restore: { volume } } });
 
-describe('what files from a repository may ask for', () => {
-  it('is any image and any archive of pgswarm, unless the installation says otherwise', () => {
+describe('allowlists for cluster files from a repository', () => {
+  it('allow any image and any pgswarm archive by default', () => {
     expect(messages({ image: 'anything:1' })).to.deep.equal([]);
     expect(messages(restoredFrom('pgswarm.orders.pg1.archive'))).to.deep.equal([]);
     expect(messages(restoredFrom('pgswarm.orders.pg1.data'))).to.deep.equal([
-      'spec.bootstrap.restore.volume → use one like pgswarm.*.*.archive, or allow it: pgswarm install --allow-sources',
+      'spec.bootstrap.restore.volume → use a name that matches pgswarm.*.*.archive, or allow this name with: pgswarm install --allow-sources',
     ]);
     expect(messages(restoredFrom('pgswarm.orders.pg1.data'), '', 'copies.*, x')).to.have.length(1);
     expect(messages(restoredFrom('copies.1'), '', 'copies.*, x')).to.deep.equal([]);
   });
 
-  it('is no Docker secret, unless the installation says so, and never one of pgswarm', () => {
+  it("reject secrets by default, and always reject pgswarm's own secrets", () => {
     const ask = (secret: string, secrets?: string): number =>
       checkAllowed(
         { tls: { secret }, roles: [{ name: 'web', passwordSecret: secret }] },
@@ -32,11 +32,11 @@ describe('what files from a repository may ask for', () => {
     }
   });
 
-  it('is no port of the operators', () => {
+  it("reject the operators' ports", () => {
     const spec = { servers: [{ port: 5432 }, { port: 7780 }], endpoint: { readOnlyPort: 7780 } };
     expect(messages(spec)).to.deep.equal([
-      'spec.servers[1].port → use another port',
-      'spec.endpoint.readOnlyPort → use another port',
+      'spec.servers[1].port → use a different port',
+      'spec.endpoint.readOnlyPort → use a different port',
     ]);
   });
 
@@ -50,12 +50,12 @@ describe('what files from a repository may ask for', () => {
     ['aba', 'ab*ba', false],
     ['abba', 'ab*ba', true],
   ] as const) {
-    it(`${isAllowed ? 'is' : 'is not'} ${image} where ${pattern} is allowed`, () => {
+    it(`${isAllowed ? 'allow' : 'reject'} ${image} with the pattern ${pattern}`, () => {
       expect(messages({ image }, `other, ${pattern}`)).to.have.length(isAllowed ? 0 : 1);
     });
   }
 
-  it('is judged as fast as the name is long', () => {
+  it('match patterns in linear time', () => {
     const began = performance.now();
     expect(messages({ image: 'a'.repeat(100_000) }, `${'a*'.repeat(5000)}b`)).to.have.length(1);
     expect(performance.now() - began).to.be.lessThan(1000);

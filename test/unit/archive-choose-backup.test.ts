@@ -31,9 +31,9 @@ const BRANCHED = {
 };
 
 const RANGE =
-  'On timeline 1 the earliest point is 0/2800000 (2026-11-21T08:30:00.000Z), the last is 0/15000000';
+  'The recovery window on timeline 1 starts at 0/2800000 (2026-11-21T08:30:00.000Z) and ends at 0/15000000';
 
-describe('the backup for a restore', () => {
+describe('choosing a backup for a restore', () => {
   const rows: readonly {
     readonly name: string;
     readonly draft: TargetDocument & { readonly backup?: string };
@@ -44,28 +44,36 @@ describe('the backup for a restore', () => {
     readonly caveat?: string;
     readonly refused?: string;
   }[] = [
-    { name: 'all WAL: the newest', draft: { latest: true }, chosen: ['c'] },
-    { name: 'immediately: the newest', draft: { immediate: true }, chosen: ['c'] },
+    { name: 'uses the newest backup for latest', draft: { latest: true }, chosen: ['c'] },
+    { name: 'uses the newest backup for immediate', draft: { immediate: true }, chosen: ['c'] },
     {
-      name: 'immediately, an older one by name',
+      name: 'uses a named backup for immediate',
       draft: { immediate: true, backup: 'a' },
       chosen: ['a'],
     },
-    { name: 'a time between two: the older', draft: { time: hour(9) }, chosen: ['b'] },
-    { name: 'the moment in which one ended: that one', draft: { time: hour(4.5) }, chosen: ['b'] },
     {
-      name: 'a time before the first one ended',
-      draft: { time: hour(1.25) },
-      refused: `${hour(1.25)} is before the first usable backup. ${RANGE}`,
+      name: 'uses the older backup for a time between two backups',
+      draft: { time: hour(9) },
+      chosen: ['b'],
     },
     {
-      name: 'a time behind all that is known',
+      name: 'uses a backup that ends exactly at the target time',
+      draft: { time: hour(4.5) },
+      chosen: ['b'],
+    },
+    {
+      name: 'rejects a time before the end of the first backup',
+      draft: { time: hour(1.25) },
+      refused: `the recovery target (${hour(1.25)}) is before the end of the oldest usable backup. ${RANGE}`,
+    },
+    {
+      name: 'warns about a time after all known positions',
       draft: { time: hour(15) },
       chosen: ['c'],
-      caveat: `whether ${hour(15)} is in reach is not known: the archive's WAL ends at 0/15000000`,
+      caveat: `the recovery target (${hour(15)}) may be unreachable: the archived WAL ends at 0/15000000`,
     },
     {
-      name: 'the same when WAL of a later time is there',
+      name: 'does not warn if later WAL is archived',
       draft: { time: hour(15) },
       world: {
         ...WORLD,
@@ -74,16 +82,16 @@ describe('the backup for a restore', () => {
       chosen: ['c'],
     },
     {
-      name: 'a time behind WAL that is not there',
+      name: 'rejects a time that requires unarchived WAL',
       draft: { time: hour(15) },
       world: {
         ...WORLD,
         milestones: [{ timeline: 1, lsn: position(22), atMs: MORNING_MS + 14 * HOUR_MS }],
       },
-      refused: `${hour(15)} is not in reach: the archive's WAL ends at 0/15000000. ${RANGE}`,
+      refused: `the recovery target (${hour(15)}) is unreachable: the archived WAL ends at 0/15000000. ${RANGE}`,
     },
     {
-      name: 'what is known of another timeline does not count',
+      name: 'ignores milestones of other timelines',
       draft: { time: hour(9) },
       world: {
         ...WORLD,
@@ -91,149 +99,154 @@ describe('the backup for a restore', () => {
       },
       chosen: ['b'],
     },
-    { name: 'a position between two', draft: { lsn: position(9) }, chosen: ['b'] },
-    { name: 'WAL position at which one ended', draft: { lsn: position(5.5) }, chosen: ['b'] },
-    { name: 'a position just before that', draft: { lsn: position(5.4) }, chosen: ['a'] },
-    { name: 'the last position', draft: { lsn: position(20.99) }, chosen: ['c'] },
     {
-      name: 'the end of the WAL by its position',
+      name: 'uses the older backup for an LSN between two backups',
+      draft: { lsn: position(9) },
+      chosen: ['b'],
+    },
+    {
+      name: 'uses a backup that ends exactly at the target LSN',
+      draft: { lsn: position(5.5) },
+      chosen: ['b'],
+    },
+    {
+      name: 'skips a backup that ends just after the target LSN',
+      draft: { lsn: position(5.4) },
+      chosen: ['a'],
+    },
+    { name: 'accepts an LSN in the last segment', draft: { lsn: position(20.99) }, chosen: ['c'] },
+    {
+      name: 'accepts the LSN at the end of the WAL',
       draft: { lsn: position(21) },
       chosen: ['c'],
     },
     {
-      name: 'WAL position behind it',
+      name: 'rejects an LSN after the end of the WAL',
       draft: { lsn: position(21.5) },
-      refused: `WAL position 0/15800000 is not in reach: the archive's WAL ends at 0/15000000. ${RANGE}`,
+      refused: `the recovery target (LSN 0/15800000) is unreachable: the archived WAL ends at 0/15000000. ${RANGE}`,
     },
     {
-      name: 'a position in a hole',
+      name: 'rejects an LSN in a gap',
       draft: { lsn: position(8) },
       world: HOLE,
       refused:
-        'WAL position 0/8000000 is not in reach: replay ends at 0/7000000, where the archive lacks ' +
-        `2 segments from 000000010000000000000007 to 000000010000000000000008. ${RANGE}; between ` +
-        '0/7000000 and 0/B800000 (2026-11-21T17:30:00.000Z) there is a hole: the archive lacks ' +
+        'the recovery target (LSN 0/8000000) is unreachable: replay ends at 0/7000000 because the archive is missing ' +
+        `2 segments from 000000010000000000000007 to 000000010000000000000008. ${RANGE}; there is a gap between ` +
+        '0/7000000 and 0/B800000 (2026-11-21T17:30:00.000Z) because the archive is missing ' +
         '2 segments from 000000010000000000000007 to 000000010000000000000008',
     },
     {
-      name: 'a position before the hole',
+      name: 'accepts an LSN before a gap',
       draft: { lsn: position(6.5) },
       world: HOLE,
       chosen: ['b'],
     },
     {
-      name: 'a position behind the hole',
+      name: 'accepts an LSN after a gap',
       draft: { lsn: position(12) },
       world: HOLE,
       chosen: ['c'],
     },
     {
-      name: 'a time that may lie in a hole',
+      name: 'warns about a time that may be in a gap',
       draft: { time: hour(9) },
       world: HOLE,
       chosen: ['b'],
       caveat:
-        `whether ${hour(9)} is in reach is not known: replay ends at 0/7000000, where the ` +
-        'archive lacks 2 segments from 000000010000000000000007 to 000000010000000000000008',
+        `the recovery target (${hour(9)}) may be unreachable: replay ends at 0/7000000 because the ` +
+        'archive is missing 2 segments from 000000010000000000000007 to 000000010000000000000008',
     },
     {
-      name: 'all WAL, with a hole in it: said',
+      name: 'warns about a gap when restoring to latest',
       draft: { latest: true },
       world: HOLE_AT_END,
       chosen: ['c'],
-      caveat: 'replay ends at 0/F000000, where the archive lacks segment 00000001000000000000000F',
+      caveat:
+        'replay ends at 0/F000000 because the archive is missing segment 00000001000000000000000F',
     },
     {
-      name: 'a transaction: the newest first, then the older ones',
+      name: 'tries backups newest first for a transaction ID',
       draft: { xid: 745 },
       chosen: ['c', 'b', 'a'],
       caveat:
-        "whether transaction 745 is in reach is not known: the archive's WAL ends at 0/15000000",
+        'the recovery target (transaction 745) may be unreachable: the archived WAL ends at 0/15000000',
     },
     {
-      name: 'a restore point, and the backup for it',
+      name: 'uses a named backup for a restore point',
       draft: { name: 'before-migration', backup: 'b' },
       chosen: ['b'],
       caveat:
-        'whether restore point "before-migration" is in reach is not known: ' +
-        "the archive's WAL ends at 0/15000000",
+        'the recovery target (restore point "before-migration") may be unreachable: the archived WAL ends at 0/15000000',
     },
     {
-      name: 'a backup that nobody has',
+      name: 'rejects an unknown backup',
       draft: { latest: true, backup: 'z' },
-      refused: `there is no backup z in the archive. ${RANGE}`,
+      refused: `backup z does not exist in the archive. ${RANGE}`,
     },
     {
-      name: 'a backup that ends behind the target',
+      name: 'rejects a backup that ends after the target',
       draft: { lsn: position(6), backup: 'c' },
-      refused: `c ends behind WAL position 0/6000000. ${RANGE}`,
+      refused: `backup c ends after the recovery target (LSN 0/6000000). ${RANGE}`,
     },
     {
-      name: 'no backup at all',
+      name: 'fails without a backup',
       draft: { latest: true },
       world: { ...WORLD, backups: [] },
-      refused: 'there is no backup in the archive. No point of timeline 1 can be reached',
+      refused: 'the archive contains no backup. No point on timeline 1 is recoverable',
     },
     {
-      name: 'no usable backup',
+      name: 'fails without a usable backup',
       draft: { latest: true },
       world: { ...WORLD, inventory: archive([1, 12, 20]) },
       refused:
-        'no backup leads to timeline 1; of the newest one: c itself needs WAL that is missing in the ' +
-        'archive: 2 segments from 00000001000000000000000A to 00000001000000000000000B. ' +
-        'No point of timeline 1 can be reached',
+        'no backup can be recovered to timeline 1; the newest is unusable because backup c requires WAL that is missing from the archive: 2 segments from 00000001000000000000000A to 00000001000000000000000B. No point on timeline 1 is recoverable',
     },
     {
-      name: 'one that cannot be used, by name',
+      name: 'rejects a named backup that is unusable',
       draft: { latest: true, backup: 'c' },
       world: { ...WORLD, inventory: archive([1, 0, 10], [1, 12, 20]) },
       refused:
-        'c cannot be used: c itself needs WAL that is missing in the archive: ' +
-        'segment 00000001000000000000000B. ' +
-        'On timeline 1 the earliest point is 0/2800000 (2026-11-21T08:30:00.000Z), ' +
-        'the last is 0/B000000',
+        'could not use backup c: backup c requires WAL that is missing from the archive: segment 00000001000000000000000B. The recovery window on timeline 1 starts at 0/2800000 (2026-11-21T08:30:00.000Z) and ends at 0/B000000',
     },
     {
-      name: 'after a failover: over the fork, not by the old primary',
+      name: 'skips a diverged backup after a failover',
       draft: { lsn: position(15) },
       world: FAILOVER,
       timeline: 2,
       chosen: ['b'],
     },
     {
-      name: 'what the old primary wrote after the failover: by its timeline',
+      name: 'reaches diverged WAL through an explicit timeline',
       draft: { lsn: position(12.5), timeline: 1 },
       world: FAILOVER,
       chosen: ['old'],
     },
     {
-      name: 'after a restore that branched off: none of the abandoned timeline',
+      name: 'skips backups on a timeline that a restore abandoned',
       draft: { latest: true },
       world: BRANCHED,
       timeline: 3,
       chosen: ['a'],
     },
     {
-      name: 'the abandoned timeline by its number',
+      name: 'reaches an abandoned timeline by its number',
       draft: { lsn: position(15), timeline: 2 },
       world: BRANCHED,
       timeline: 2,
       chosen: ['c'],
     },
     {
-      name: 'a position of the abandoned timeline without its number',
+      name: 'rejects an LSN on an abandoned timeline unless the timeline is given',
       draft: { lsn: position(15) },
       world: BRANCHED,
       refused:
-        "WAL position 0/F000000 is not in reach: the archive's WAL ends at 0/9000000. On timeline 3 " +
-        'the earliest point is 0/2800000 (2026-11-21T08:30:00.000Z), the last is 0/9000000',
+        'the recovery target (LSN 0/F000000) is unreachable: the archived WAL ends at 0/9000000. The recovery window on timeline 3 starts at 0/2800000 (2026-11-21T08:30:00.000Z) and ends at 0/9000000',
     },
     {
-      name: 'a timeline that nobody knows',
+      name: 'rejects an unknown timeline',
       draft: { latest: true, timeline: 7 },
       refused:
-        'no backup leads to timeline 7; of the newest one: the way to timeline 7 is not known: there ' +
-        'is no 00000007.history in the archive. No point of timeline 7 can be reached',
+        'no backup can be recovered to timeline 7; the newest is unusable because the history of timeline 7 is unknown: 00000007.history is missing from the archive. No point on timeline 7 is recoverable',
     },
   ];
 

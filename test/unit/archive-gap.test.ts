@@ -39,7 +39,7 @@ function reported(course: Course, isPaused = false): string | null {
   return isLasting(tracked) ? tracked.file : null;
 }
 
-describe('a lasting gap in one archive', () => {
+describe('a persistent gap in one archive', () => {
   const rows: readonly (readonly [string, Course, string | null])[] = [
     [
       'a gap while archiving continues',
@@ -64,7 +64,7 @@ describe('a lasting gap in one archive', () => {
     });
   }
 
-  it('is not reported because of a pause', () => {
+  it('is not reported while archiving is paused', () => {
     expect(reported(() => ({ inventory: [] }), true)).to.equal(null);
   });
 });

@@ -22,7 +22,7 @@ const range = (timeline: number, from: number, to: number): SegmentRange => ({
 });
 
 describe('an inventory', () => {
-  it('is the ranges of segments that come in any order, and twice', () => {
+  it('groups unordered and duplicate segments into ranges', () => {
     const numbers = [7, 3, 2, 4, 7, 9, 3];
     const segments = numbers.map((number) => ({ timeline: 1, number }));
     expect(inventoryOf([{ timeline: 2, number: 5 }, ...segments])).to.deep.equal([
@@ -43,7 +43,7 @@ describe('an inventory', () => {
     expect(contains(inventory, { timeline: 2, number: 5 })).to.equal(true);
   });
 
-  it('knows what a peer has and it lacks, from a lowest segment on', () => {
+  it('lists the segments above a cutoff that only a peer has', () => {
     const own = [range(1, 10, 20), range(2, 22, 25)];
     const peer = [range(1, 1, 22), range(2, 20, 30), range(3, 3, 40)];
     expect(lacking(own, peer, 8)).to.deep.equal([
@@ -55,7 +55,7 @@ describe('an inventory', () => {
     ]);
   });
 
-  it('is told to people by names', () => {
+  it('describes ranges by segment name', () => {
     const [one, more] = [range(1, 10, 10), range(2, 255, 257)];
     expect(describeRange(one, SEGMENT_BYTES_DEFAULT)).to.equal('segment 00000001000000000000000A');
     expect(describeRange(more, SEGMENT_BYTES_DEFAULT)).to.equal(
@@ -64,7 +64,7 @@ describe('an inventory', () => {
   });
 
   // A quadratic algorithm would exceed the test timeout.
-  it('takes 200,000 segments out of order, with as many holes', () => {
+  it('handles 200,000 unordered, non-contiguous segments', () => {
     const segments = Array.from({ length: 200_000 }, (_, at) => ({
       timeline: 1 + (at % 3),
       number: ((at * 7919) % 200_000) * 2,
@@ -76,7 +76,7 @@ describe('an inventory', () => {
 });
 
 /** Compares inventories with a slow but simple reference implementation based on sets. */
-describe('inventories, against sets', () => {
+describe('inventory operations compared with set operations', () => {
   const segments = fc.array(
     fc.record({ timeline: fc.integer({ min: 1, max: 3 }), number: fc.nat(12) }),
     { maxLength: 30 },

@@ -21,7 +21,7 @@ const EIGHTH = '000000010000000000000008';
 const at = (segment: number, bytes: number): Lsn =>
   formatLsn(BigInt(segment * SEGMENT_BYTES + bytes));
 
-describe('the segment in use', () => {
+describe('the open segment', () => {
   let place: string;
   let directory: string;
   let whole: string[];
@@ -58,7 +58,7 @@ describe('the segment in use', () => {
       (await begunSegments(store())).map(({ file, bytes }) => [file.segment, bytes]),
     );
 
-  it('is copied as far as it is on disk, and filled up for PostgreSQL', async () => {
+  it('is copied up to the flush position and padded for PostgreSQL', async () => {
     const bytes = await written(SEVENTH);
     const open = follower();
     await open.follow({ timeline: 1, lsn: at(7, 100) });
@@ -72,7 +72,7 @@ describe('the segment in use', () => {
     ).to.be.true;
   });
 
-  it('waits for whole segments before it, and deletes what is whole', async () => {
+  it('waits for earlier segments to be archived, then deletes their partial copies', async () => {
     await written(SEVENTH);
     await written(EIGHTH);
     const open = follower();
@@ -88,7 +88,7 @@ describe('the segment in use', () => {
     expect(await readdir(join(directory, 'open'))).to.deep.equal([EIGHTH]);
   });
 
-  it('is kept on the old timeline until the way to the new one is known', async () => {
+  it('is kept on the old timeline until the new history file is archived', async () => {
     const next = `00000002${SEVENTH.slice(8)}`;
     await written(SEVENTH);
     await written(next);
@@ -102,7 +102,7 @@ describe('the segment in use', () => {
     expect(await sizes()).to.deep.equal({ [next]: 400 });
   });
 
-  it('is not replaced by less after a start', async () => {
+  it('is not replaced by a shorter copy after a restart', async () => {
     await written(SEVENTH);
     await follower().follow({ timeline: 1, lsn: at(7, 5000) });
     const open = follower();
@@ -113,14 +113,14 @@ describe('the segment in use', () => {
     expect(await sizes()).to.deep.equal({ [SEVENTH]: 6000 });
   });
 
-  it('says why it cannot be copied', async () => {
+  it('reports why copying failed', async () => {
     await written(SEVENTH);
     await rm(directory, { recursive: true });
     const { code } = await failureOf(follower().follow({ timeline: 1, lsn: at(7, 100) }));
     expect(code).to.equal('ArchiveVolumeGone');
   });
 
-  it('never leads less far when the server ends at any step', async () => {
+  it('is never truncated by a crash at any step', async () => {
     const bytes = await written(SEVENTH);
     await follower().follow({ timeline: 1, lsn: at(7, 1000) });
     for (const moment of ['before', 'after'] as const) {
@@ -143,8 +143,8 @@ describe('the segment in use', () => {
   });
 });
 
-describe('how far an archive is behind', () => {
-  it('is the age of the oldest WAL that it lacks', () => {
+describe('archive lag', () => {
+  it('is the age of the oldest unarchived WAL', () => {
     const look = (
       before: Parameters<typeof unarchived>[0],
       lsn: Lsn,
@@ -161,7 +161,7 @@ describe('how far an archive is behind', () => {
     expect(behindMs(look(third, '0/300', '0/300', 9500), 9999)).to.equal(0);
   });
 
-  it('does not take more and more memory while nothing is archived', () => {
+  it('is tracked in bounded memory while archiving is stalled', () => {
     let left: ReturnType<typeof unarchived> = [];
     for (let second = 1; second < 5000; second += 1) {
       const end = { timeline: 1, lsn: formatLsn(BigInt(second)) };
@@ -171,7 +171,7 @@ describe('how far an archive is behind', () => {
     expect(behindMs(left, 5_000_000)).to.equal(4_999_000);
   });
 
-  it('is known of a standby only while it streams', () => {
+  it('is known for a standby only while it is streaming', () => {
     const standby: StandbyReport = {
       state: 'standby',
       ...{ systemIdentifier: '7', timeline: 3, pendingRestart: [], upstreamLsn: null },
@@ -185,7 +185,7 @@ describe('how far an archive is behind', () => {
   });
 });
 
-describe('a restore from an archive with the beginning of a segment', () => {
+describe('a restore from an archive with an open segment', () => {
   const world = {
     ...{ segmentBytes: SEGMENT_BYTES_DEFAULT, histories: {}, milestones: [] },
     backups: [backup('a', 2)],
@@ -200,21 +200,21 @@ describe('a restore from an archive with the beginning of a segment', () => {
     backup: null,
   } as const;
 
-  it('leads into it, and takes its last whole segment for the least that must come', () => {
+  it('reaches into the open segment but requires only complete segments', () => {
     const begun = [{ timeline: 1, lsn: position(8.25) }];
     const choice = chooseBackup(latest, { ...world, inventory: archive([1, 0, 8]), begun });
     expect(choice).to.deep.include({ kind: 'chosen', walEndsAtLsn: position(8) });
     expect(choice).to.have.nested.property('reach.untilLsn', position(8.25));
   });
 
-  it('does not jump over what is missing before it', () => {
+  it('stops at a gap before the open segment', () => {
     const begun = [{ timeline: 1, lsn: position(8.25) }];
     const inventory = archive([1, 0, 6], [1, 8, 8]);
     const choice = chooseBackup(latest, { ...world, inventory, begun });
     expect(choice).to.have.nested.property('reach.untilLsn', position(7));
   });
 
-  it('is told of, where nothing is missing before it', () => {
+  it('includes the open segment in the recovery window only if no earlier WAL is missing', () => {
     const report: WindowReport = {
       timeline: 1,
       points: {

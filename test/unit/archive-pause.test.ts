@@ -10,7 +10,7 @@ const pauses: ArchivePauses = {
   pg2: { until: '2026-03-01T00:00:00.000Z', by: 'ada' },
 };
 
-describe('a pause of the archive', () => {
+describe('an archiving pause', () => {
   for (const [server, now, leftMs] of [
     ['pg1', '2026-01-01T12:00:00.000Z', 30 * 60_000],
     ['pg1', '2026-01-01T12:29:59.999Z', 1],

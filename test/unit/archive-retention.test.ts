@@ -42,29 +42,29 @@ describe('retention', () => {
     readonly walReasons?: Readonly<Record<number, string>>;
   })[] = [
     {
-      name: 'without a rule everything stays',
+      name: 'keeps everything without a policy',
       inventory: ALL,
       backups: hourly,
       rules: {},
       keeps: ['a', 'b', 'c', 'd'],
       below: { 1: 1 },
-      reasons: { a: 'no rule says when backups go', d: 'it is the newest usable backup' },
+      reasons: { a: 'no retention policy is configured', d: 'newest usable backup' },
     },
     {
-      name: 'by number',
+      name: 'retains backups by count',
       inventory: ALL,
       backups: hourly,
       rules: { keep: 2 },
       keeps: ['c', 'd'],
       below: { 1: 7 },
       reasons: {
-        b: 'the newest 2 usable ones stay without it',
-        c: 'it is one of the newest 2 usable ones',
+        b: 'the backup exceeds the retention count of 2',
+        c: 'one of the 2 newest usable backups',
       },
-      walReasons: { 1: 'c needs it from 000000010000000000000007 on' },
+      walReasons: { 1: 'backup c requires WAL starting at 000000010000000000000007' },
     },
     {
-      name: 'the newest usable one stays even when none is wanted',
+      name: 'keeps the newest usable backup even with a count of 0',
       inventory: ALL,
       backups: hourly,
       rules: { keep: 0 },
@@ -72,7 +72,7 @@ describe('retention', () => {
       below: { 1: 10 },
     },
     {
-      name: 'by age: the one before the oldest young one leads to the points between',
+      name: 'keeps the backup that covers the start of the recovery window',
       inventory: ALL,
       backups: hourly,
       rules: { maxAgeMs: 4 * HOUR_MS },
@@ -80,13 +80,13 @@ describe('retention', () => {
       keeps: ['b', 'c', 'd'],
       below: { 1: 4 },
       reasons: {
-        a: 'no point of the last 4h needs it',
-        b: 'it alone leads to the points from 4h ago on',
-        c: 'it is younger than 4h',
+        a: 'the backup is not required for the 4h recovery window',
+        b: 'required to cover the start of the 4h recovery window',
+        c: 'less than 4h old',
       },
     },
     {
-      name: 'by age, all of them old',
+      name: 'keeps the newest backup if all exceed the maximum age',
       inventory: ALL,
       backups: hourly,
       rules: { maxAgeMs: HOUR_MS },
@@ -95,7 +95,7 @@ describe('retention', () => {
       below: { 1: 10 },
     },
     {
-      name: 'by number and age: what either of them wants',
+      name: 'keeps backups that either the count or the age requires',
       inventory: ALL,
       backups: hourly,
       rules: { keep: 3, maxAgeMs: HOUR_MS },
@@ -103,21 +103,21 @@ describe('retention', () => {
       keeps: ['b', 'c', 'd'],
       below: { 1: 4 },
       reasons: {
-        a: 'the newest 3 usable ones stay without it, and no point of the last 1h needs it',
+        a: 'the backup exceeds the retention count of 3 and is not required for the 1h recovery window',
       },
     },
     {
-      name: 'one that is being restored from',
+      name: 'keeps a backup that is being restored',
       inventory: ALL,
       backups: hourly,
       inUse: ['a'],
       rules: { keep: 1 },
       keeps: ['a', 'd'],
       below: { 1: 1 },
-      reasons: { a: 'it is in use' },
+      reasons: { a: 'in use' },
     },
     {
-      name: 'what a kept increment builds on',
+      name: 'keeps the ancestors of a retained incremental backup',
       inventory: ALL,
       backups: [
         backup('full', 1),
@@ -128,45 +128,44 @@ describe('retention', () => {
       rules: { keep: 1 },
       keeps: ['full', 'one', 'two'],
       below: { 1: 1 },
-      reasons: { full: 'two, which stays, builds on it', one: 'two, which stays, builds on it' },
+      reasons: {
+        full: 'required by incremental backup two',
+        one: 'required by incremental backup two',
+      },
     },
     {
-      name: 'one that cannot be used does not count, and stays while an older one does',
+      name: 'keeps an unusable backup, uncounted, while an older backup is retained',
       inventory: archive([1, 0, 7], [1, 9, 30]),
       backups: hourly,
       rules: { keep: 2 },
       keeps: ['b', 'c', 'd'],
       below: { 1: 4 },
       reasons: {
-        c:
-          'it may become usable yet: c itself needs WAL that is missing in the archive: ' +
-          'segment 000000010000000000000008',
+        c: 'unusable now, but may become usable: backup c requires WAL that is missing from the archive: segment 000000010000000000000008',
       },
     },
     {
-      name: 'one that cannot be used and is older than all that stay',
+      name: 'deletes an unusable backup that is older than all retained backups',
       inventory: archive([1, 0, 1], [1, 3, 30]),
       backups: hourly,
       rules: { keep: 2 },
       keeps: ['c', 'd'],
       below: { 1: 7 },
       reasons: {
-        a:
-          'it is older than every usable one that stays, and not usable: a itself needs WAL that is ' +
-          'missing in the archive: segment 000000010000000000000002',
+        a: 'unusable and older than all retained usable backups: backup a requires WAL that is missing from the archive: segment 000000010000000000000002',
       },
     },
     {
-      name: 'none can be used: everything stays, it may be mended from a peer',
+      name: 'keeps everything if no backup is usable',
       inventory: archive([1, 20, 30]),
       backups: hourly,
       rules: { keep: 1 },
       keeps: ['a', 'b', 'c', 'd'],
       below: { 1: 0 },
-      walReasons: { 1: 'all of it stays: no backup is usable' },
+      walReasons: { 1: 'all WAL is retained because no backup is usable' },
     },
     {
-      name: 'no backup: WAL stays, however old',
+      name: 'keeps all WAL if there is no backup',
       inventory: ALL,
       backups: [],
       young: [{ timeline: 1, number: 20 }],
@@ -175,7 +174,7 @@ describe('retention', () => {
       below: { 1: 0 },
     },
     {
-      name: 'no backup, and WAL is to go by age: where its age is known',
+      name: 'can expire WAL of known age if there is no backup',
       inventory: archive([1, 0, 9], [2, 10, 30]),
       backups: [],
       histories: { 2: [left(1, 10.5)] },
@@ -183,20 +182,20 @@ describe('retention', () => {
       rules: { maxAgeMs: HOUR_MS, walWithoutBackup: 'expire' },
       keeps: [],
       below: { 1: 0, 2: 20 },
-      walReasons: { 2: 'there is no backup, and it is older than 1h' },
+      walReasons: { 2: 'there is no backup, and the WAL is older than 1h' },
     },
     {
-      name: 'a failover: the WAL of the old timeline goes when no backup begins on it',
+      name: 'deletes an old timeline on which no retained backup starts',
       inventory: archive([1, 0, 12], [2, 10, 30]),
       backups: [backup('a', 2), backup('b', 15, { timeline: 2 })],
       histories: { 2: [left(1, 10.5)] },
       rules: { keep: 1 },
       keeps: ['b'],
       below: { 1: 13, 2: 15 },
-      walReasons: { 1: 'no backup that stays leads to timeline 1' },
+      walReasons: { 1: 'no retained backup can be recovered to timeline 1' },
     },
     {
-      name: 'two failovers: the kept backup begins on the first timeline',
+      name: 'keeps WAL across two failovers for a backup on the first timeline',
       inventory: archive([1, 0, 10], [2, 10, 20], [3, 20, 30]),
       backups: [backup('a', 1), backup('b', 4)],
       histories: { 2: [left(1, 10.5)], 3: [left(1, 10.5), left(2, 20.5)] },
@@ -205,7 +204,7 @@ describe('retention', () => {
       below: { 1: 4, 2: 10, 3: 20 },
     },
     {
-      name: 'a restore branched off: the newest usable one is the one before the branch',
+      name: 'keeps the newest backup before the fork of a restore',
       inventory: archive([1, 0, 9], [2, 10, 30], [3, 5, 8]),
       backups: [backup('a', 0), backup('b', 2), backup('c', 12, { timeline: 2 })],
       histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
@@ -213,12 +212,12 @@ describe('retention', () => {
       keeps: ['b', 'c'],
       below: { 1: 2, 2: 10, 3: 5 },
       reasons: {
-        b: 'it is the newest usable backup',
-        c: 'it may become usable yet: c was taken on timeline 2, which does not lead to timeline 3',
+        b: 'newest usable backup',
+        c: 'unusable now, but may become usable: backup c was taken on timeline 2, which is not an ancestor of timeline 3',
       },
     },
     {
-      name: 'the abandoned timeline goes when all that stay are newer than its backups',
+      name: 'deletes an abandoned timeline once all retained backups are newer',
       inventory: archive([1, 0, 9], [2, 10, 20], [3, 5, 60]),
       backups: [backup('a', 2), backup('c', 12, { timeline: 2 }), backup('d', 40, { timeline: 3 })],
       histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
@@ -227,16 +226,16 @@ describe('retention', () => {
       below: { 1: 10, 2: 21, 3: 40 },
     },
     {
-      name: 'WAL of a timeline whose history is lost',
+      name: 'keeps WAL of a timeline whose history is missing',
       inventory: archive([1, 0, 30], [4, 12, 20]),
       backups: hourly,
       rules: { keep: 1 },
       keeps: ['d'],
       below: { 1: 10, 4: 0 },
-      walReasons: { 4: 'all of it stays: where timeline 4 comes from is not known' },
+      walReasons: { 4: 'all WAL is retained because the history of timeline 4 is unknown' },
     },
     {
-      name: 'WAL of a timeline whose history cannot be true',
+      name: 'keeps WAL of a timeline whose history is invalid',
       inventory: archive([2, 10, 30], [3, 12, 20]),
       backups: [backup('a', 15, { timeline: 2 })],
       histories: { 2: [left(1, 10.5)], 3: [left(1, 12.5), left(2, 11.5)] },
@@ -245,7 +244,7 @@ describe('retention', () => {
       below: { 2: 15, 3: 0 },
     },
     {
-      name: 'a backup of a timeline whose history is lost: whatever it may need',
+      name: 'keeps any WAL that a backup with an unknown history might need',
       inventory: archive([1, 0, 30], [4, 3, 20]),
       backups: [backup('a', 1), backup('x', 5, { timeline: 4 }), backup('b', 4)],
       rules: { keep: 1 },
@@ -272,7 +271,7 @@ describe('retention', () => {
     });
   }
 
-  it('never takes a segment or a parent that a kept backup needs, on any timeline', () => {
+  it('never deletes a segment or parent that a retained backup needs on any timeline', () => {
     const histories: Histories = {
       2: [left(1, 10.5)],
       3: [left(1, 5.5)],

@@ -39,7 +39,7 @@ const rows: readonly {
   },
 ];
 
-describe('names in an archive', () => {
+describe('archive file names', () => {
   for (const { name, of, compression, folder } of rows) {
     it(`reads and writes ${name}`, () => {
       const stored = { file: parseWalFile(of)!, hash: HASH, compression };
@@ -50,20 +50,20 @@ describe('names in an archive', () => {
   }
 
   for (const [why, name] of [
-    ['no hash', SEGMENT],
+    ['a name without a hash', SEGMENT],
     ['a short hash', `${SEGMENT}-${HASH.slice(1)}`],
     ['a hash in upper case', `${SEGMENT}-${HASH.toUpperCase()}`],
-    ['an ending that no compression has', `${SEGMENT}-${HASH}.xz`],
-    ['an ending of a property', `${SEGMENT}-${HASH}.toString`],
+    ['an unknown compression suffix', `${SEGMENT}-${HASH}.xz`],
+    ['a suffix that is a JavaScript property name', `${SEGMENT}-${HASH}.toString`],
     ['a temporary file', `${SEGMENT}-${HASH}.zst.tmp`],
     ['a file of another kind', `backup-${HASH}`],
     ['another directory', `../${SEGMENT}-${HASH}`],
     ['a second line', `${SEGMENT}-${HASH}\n`],
   ] as const) {
-    it(`refuses ${why}`, () => expect(parseStoredFile(name)).to.equal(null));
+    it(`rejects ${why}`, () => expect(parseStoredFile(name)).to.equal(null));
   }
 
-  it('hold the beginning of the SHA-256', () => {
+  it('contain a prefix of the SHA-256', () => {
     expect(nameHash('0123456789ABCDEF'.repeat(4))).to.equal(HASH);
   });
 });

@@ -39,16 +39,16 @@ const strangers: readonly { readonly why: string; readonly name: string }[] = [
   { why: 'nothing', name: '' },
   { why: 'another directory', name: '../00000001000000000000000A' },
   { why: 'a path', name: 'x/00000001000000000000000A' },
-  { why: 'a path behind it', name: '00000001000000000000000A/../../postgresql.conf' },
+  { why: 'a trailing path', name: '00000001000000000000000A/../../postgresql.conf' },
   { why: 'lower case', name: '00000001000000000000000a' },
-  { why: 'a digit too few', name: '00000001000000000000000' },
-  { why: 'a digit too many', name: '00000001000000000000000A0' },
+  { why: 'too few digits', name: '00000001000000000000000' },
+  { why: 'too many digits', name: '00000001000000000000000A0' },
   { why: 'a second line', name: '00000001000000000000000A\n' },
-  { why: 'a byte of zero', name: '00000001000000000000000A\0' },
-  { why: 'a timeline 0', name: '00000000000000000000000A' },
-  { why: 'a timeline 0 with a history', name: '00000000.history' },
+  { why: 'a null byte', name: '00000001000000000000000A\0' },
+  { why: 'timeline 0', name: '00000000000000000000000A' },
+  { why: 'a history file for timeline 0', name: '00000000.history' },
   { why: 'a label without an offset', name: '00000001000000000000000A.backup' },
-  { why: 'what is being received', name: '00000001000000000000000A.partial.gz' },
+  { why: 'a compressed partial segment', name: '00000001000000000000000A.partial.gz' },
   { why: 'other files', name: 'archive_status' },
 ];
 
@@ -61,10 +61,10 @@ describe('names of WAL files', () => {
   }
 
   for (const { why, name } of strangers) {
-    it(`refuses ${why}`, () => expect(parseWalFile(name)).to.equal(null));
+    it(`rejects ${why}`, () => expect(parseWalFile(name)).to.equal(null));
   }
 
-  it('lets no name through with anything added to it', () => {
+  it('rejects names with inserted characters', () => {
     const added = fc.tuple(
       fc.constantFrom(...files.map(({ name }) => name)),
       fc.nat(40),
@@ -107,12 +107,12 @@ describe('segments', () => {
     expect(parseSegment('00000001000000000000000A.00000028.backup', 16 * MB)).to.equal(null);
   });
 
-  it('follow each other over the end of four gigabytes', () => {
+  it('are numbered consecutively across a 4 GB boundary', () => {
     const next = nextSegment({ timeline: 3, number: 255 });
     expect(nameOfSegment(next, SEGMENT_BYTES_DEFAULT)).to.equal('000000030000000100000000');
   });
 
-  it('begin where the one before ends', () => {
+  it('start where the previous segment ends', () => {
     expect(segmentStart(256, 16 * MB)).to.equal('1/0');
     expect(segmentEnd(255, 16 * MB)).to.equal('1/0');
     expect(segmentAt('1/0', 16 * MB)).to.equal(256);
@@ -121,14 +121,14 @@ describe('segments', () => {
     expect(segmentBefore('0/0', 16 * MB)).to.equal(0);
   });
 
-  it('have one size of a cluster: a power of two from 1 MB to 1 GB', () => {
+  it('have a size that is a power of two from 1 MB to 1 GB', () => {
     const sizes = [0, MB / 2, MB, 3 * MB, 16 * MB, 1024 * MB, 2048 * MB, NaN];
     expect(sizes.map(isSegmentSize)).to.deep.equal([
       ...[false, false, true, false, true, true, false, false],
     ]);
   });
 
-  it('are found by every position in them, in every size', () => {
+  it('can be located by LSN for every segment size', () => {
     const size = fc.integer({ min: 0, max: 10 }).map((power) => MB * 2 ** power);
     const world = size.chain((bytes) =>
       fc.record({

@@ -16,19 +16,19 @@ import { left, position } from './archive-world';
 
 const LAST = lastSegment(SIZE);
 
-describe('the segments that lead to a timeline', () => {
+describe('the segments of a lineage', () => {
   const rows: readonly {
     readonly name: string;
     readonly lineage: Lineage;
     readonly segments: Inventory;
   }[] = [
     {
-      name: 'nothing has happened yet',
+      name: 'a single timeline',
       lineage: { timeline: 1, history: [] },
       segments: [{ timeline: 1, from: 0, to: LAST }],
     },
     {
-      name: 'a failover in mid-segment: the segment with the fork is the new one',
+      name: 'a segment that contains a fork belongs to the new timeline',
       lineage: { timeline: 2, history: [left(1, 10.5)] },
       segments: [
         { timeline: 1, from: 0, to: 9 },
@@ -36,7 +36,7 @@ describe('the segments that lead to a timeline', () => {
       ],
     },
     {
-      name: 'a failover at the very end of a segment: the old one is whole',
+      name: 'a segment that ends at a fork belongs to the old timeline',
       lineage: { timeline: 2, history: [left(1, 11)] },
       segments: [
         { timeline: 1, from: 0, to: 10 },
@@ -53,7 +53,7 @@ describe('the segments that lead to a timeline', () => {
       ],
     },
     {
-      name: 'two failovers in one segment: the one between has none of its own',
+      name: 'a timeline that starts and ends in one segment has no segments',
       lineage: { timeline: 3, history: [left(1, 10.25), left(2, 10.5)] },
       segments: [
         { timeline: 1, from: 0, to: 9 },
@@ -61,7 +61,7 @@ describe('the segments that lead to a timeline', () => {
       ],
     },
     {
-      name: 'a restore that branched off before an abandoned timeline did',
+      name: 'a restore that forked before an abandoned timeline',
       lineage: { timeline: 3, history: [left(1, 5.5)] },
       segments: [
         { timeline: 1, from: 0, to: 4 },
@@ -74,7 +74,7 @@ describe('the segments that lead to a timeline', () => {
     it(name, () => expect(segmentsOnWay(lineage, SIZE)).to.deep.equal(segments));
   }
 
-  it('an old primary wrote on and archived whole segments: none of them past the fork', () => {
+  it('excludes segments that a former primary archived after the fork', () => {
     const lineage = { timeline: 2, history: [left(1, 10.5)] };
     const diverged = [8, 9, 10, 11, 12].map((number) => ({ timeline: 1, number }));
     expect(diverged.map((segment) => belongs(segment, lineage, SIZE))).to.deep.equal([
@@ -85,7 +85,7 @@ describe('the segments that lead to a timeline', () => {
     expect(diverged.every((segment) => belongs(segment, old, SIZE))).to.equal(true);
   });
 
-  it('every position of every way is in exactly one of its segments, on its timeline or a later', () => {
+  it('maps every LSN to exactly one segment, on the same or a later timeline', () => {
     const lineages = fc
       .array(fc.tuple(fc.integer({ min: 1, max: 3 }), fc.nat(160)), { maxLength: 5 })
       .map((forks): Lineage => {
@@ -108,7 +108,7 @@ describe('the segments that lead to a timeline', () => {
   });
 });
 
-describe('what is known of timelines', () => {
+describe('timeline histories', () => {
   const restored: Histories = { 2: [left(1, 10.5)], 3: [left(1, 5.5)] };
 
   const newest: readonly {
@@ -124,22 +124,22 @@ describe('what is known of timelines', () => {
     },
     { name: 'a restore branched off earlier', histories: restored, timeline: 3 },
     {
-      name: 'one between was lost: the later one tells it',
+      name: 'an intermediate history file is missing',
       histories: { 3: [left(1, 1), left(2, 2)] },
       timeline: 3,
     },
     {
-      name: 'its ancestor says otherwise',
+      name: 'a history contradicts its ancestor',
       histories: { 2: [left(1, 1)], 3: [left(1, 1.5), left(2, 2)] },
       timeline: 2,
     },
     {
-      name: 'its numbers do not rise',
+      name: "a history's timeline numbers do not increase",
       histories: { 2: [left(1, 1)], 3: [left(3, 2)] },
       timeline: 2,
     },
     {
-      name: 'its positions do not rise',
+      name: "a history's LSNs do not increase",
       histories: { 2: [left(1, 1)], 3: [left(1, 1), left(2, 0.5)] },
       timeline: 2,
     },
@@ -154,16 +154,16 @@ describe('what is known of timelines', () => {
     });
   }
 
-  it('the newest timeline is that of an accepted restore to a moment before the last promotion', () => {
+  it('recognizes the timeline of a restore to a point before the last promotion', () => {
     const histories: Histories = {
       2: parseTimelineHistory('1\t0/7000000\tno recovery target specified\n'),
       3: parseTimelineHistory('1\t0/7000000\tx\n\n2\t0/5000000\tbefore LSN 0/5000000\n'),
     };
     expect(newestLineage(histories).timeline).to.equal(3);
-    expect(newestLineage(histories), 'not found twice').to.equal(newestLineage(histories));
+    expect(newestLineage(histories), 'the result is cached').to.equal(newestLineage(histories));
   });
 
-  it('a lineage is known by its own history, or by that of a descendant', () => {
+  it("derives a lineage from its own history or a descendant's", () => {
     const histories: Histories = { 4: [left(1, 1), left(2, 2)] };
     expect(lineageOf(1, {})).to.deep.equal({ timeline: 1, history: [] });
     expect(lineageOf(4, histories)?.history).to.deep.equal(histories[4]);

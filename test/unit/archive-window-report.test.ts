@@ -15,7 +15,7 @@ const report = (
 
 const own = (id: string, at: number): BaseBackup => backup(id, at, { hasOwnWal: true });
 
-describe('the recovery window of a report', () => {
+describe('the reported recovery window', () => {
   const rows: readonly {
     readonly name: string;
     readonly report: WindowReport;
@@ -25,7 +25,7 @@ describe('the recovery window of a report', () => {
     readonly isDisturbed: boolean;
   }[] = [
     {
-      name: 'WAL, and no backup',
+      name: 'WAL without a backup',
       report: report(archive([1, 0, 9]), []),
       points: null,
       because: /^there is no base backup$/,
@@ -49,42 +49,42 @@ describe('the recovery window of a report', () => {
       name: 'archiving has stopped before the second backup',
       report: report(archive([1, 0, 5]), [own('a', 2), own('b', 11)]),
       points: [3.5, 12.5],
-      because: /^nothing leads to what is between .*missing: 7 segments from .*6 to .*C\)$/,
+      because: /^points between .* are not recoverable \(missing: 7 segments from .*6 to .*C\)$/,
       isDisturbed: false,
     },
     {
       name: 'WAL of the only backup is missing, and later WAL is there',
       report: report(archive([1, 4, 9]), [backup('a', 2)]),
       points: null,
-      because: /^a itself needs WAL that is missing/,
+      because: /^backup a requires WAL that is missing/,
       isDisturbed: true,
     },
     {
-      name: 'a hole at the end',
+      name: 'a gap at the end',
       report: report(archive([1, 0, 9], [1, 11, 12]), [backup('a', 2)]),
       points: [3.5, 10],
-      because: /^nothing leads further \(missing: segment 00000001000000000000000A\)$/,
+      because: /^later points are not recoverable \(missing: segment 00000001000000000000000A\)$/,
       isDisturbed: true,
     },
     {
-      name: 'a hole before the second backup',
+      name: 'a gap before the second backup',
       report: report(archive([1, 0, 5], [1, 8, 20]), [backup('a', 2), backup('b', 11)]),
       points: [3.5, 21],
-      because: /^nothing leads to what is between .*missing: 2 segments from .*6 to .*7\)$/,
+      because: /^points between .* are not recoverable \(missing: 2 segments from .*6 to .*7\)$/,
       isDisturbed: true,
     },
     {
-      name: 'five holes: the last ones are told',
+      name: 'only the last three of five gaps are described',
       report: report(
         archive(...[0, 5, 10, 15, 20, 25].map((from) => [1, from, from + 3] as const)),
         [0, 5, 10, 15, 20, 25].map((at) => backup(`b${at}`, at)),
       ),
       points: [1.5, 29],
-      because: /^5 gaps; the last ones: ([^;]+; ){2}[^;]+$/,
+      because: /^5 gaps, most recently: ([^;]+; ){2}[^;]+$/,
       isDisturbed: true,
     },
     {
-      name: 'over a failover',
+      name: 'a window that spans a failover',
       report: report(archive([1, 0, 9], [2, 10, 12]), [backup('a', 2)], {
         histories: { 2: [left(1, 10.5)] },
         timeline: 2,
@@ -105,14 +105,14 @@ describe('the recovery window of a report', () => {
     });
   }
 
-  it('tells when the oldest backup ended, and of the end only what is known of it', () => {
+  it('reports the start time, and the end time only if known', () => {
     const at = new Date(MORNING_MS + 2.5 * 3_600_000).toISOString();
     const ends = ({ points }: WindowReport): unknown => [points?.earliest.at, points?.latest.at];
     expect(ends(report(archive([1, 0, 9]), [own('a', 2)]))).to.deep.equal([at, null]);
     expect(ends(report(archive(), [own('a', 2)]))).to.deep.equal([at, at]);
   });
 
-  it('of several servers: the present timeline, then one without a gap, then the furthest', () => {
+  it('prefers the newest timeline, then no gaps, then the highest LSN', () => {
     const old = report(archive([1, 0, 30]), [backup('a', 2)]);
     const histories = { 2: [left(1, 10.5)] };
     const after = (to: number, backups = [backup('a', 2)], lost: readonly number[] = []) =>

@@ -52,28 +52,28 @@ describe('the recovery window', () => {
       window: [3.5, 10],
     },
     {
-      name: 'a hole between two backups',
+      name: 'missing segments between two backups',
       inventory: archive([1, 0, 5], [1, 8, 20]),
       backups: [backup('b', 11), backup('a', 2)],
       tells: ['a to 6, 1/6-7 missing', 'b to 21'],
       window: [3.5, 21, 6, 12.5],
     },
     {
-      name: 'a hole that begins where the next backup ends: no gap',
+      name: 'missing segments directly after the last backup end the window',
       inventory: archive([1, 0, 5], [1, 8, 20]),
       backups: [backup('a', 2), backup('b', 4, { stopLsn: position(6) })],
       tells: ['a to 6, 1/6-7 missing', 'b to 6, 1/6-7 missing'],
       window: [3.5, 6],
     },
     {
-      name: 'two holes: the window ends at the second one',
+      name: 'the window ends at the second of two gaps',
       inventory: archive([1, 0, 5], [1, 8, 14], [1, 16, 20]),
       backups: [backup('a', 2), backup('b', 9)],
       tells: ['a to 6, 1/6-7 missing', 'b to 15, 1/15-15 missing'],
       window: [3.5, 15, 6, 10.5],
     },
     {
-      name: 'two backups before one hole, two after it: one gap',
+      name: 'a gap is reported once even with several backups on each side',
       inventory: archive([1, 0, 5], [1, 8, 20]),
       backups: [backup('a', 1), backup('b', 3), backup('c', 9), backup('d', 12)],
       tells: ['a to 6, 1/6-7 missing', 'b to 6, 1/6-7 missing', 'c to 21', 'd to 21'],
@@ -84,51 +84,50 @@ describe('the recovery window', () => {
       inventory: [],
       backups: [backup('a', 2)],
       tells: [
-        'a itself needs WAL that is missing in the archive: 2 segments from ' +
-          '000000010000000000000002 to 000000010000000000000003',
+        'backup a requires WAL that is missing from the archive: 2 segments from 000000010000000000000002 to 000000010000000000000003',
       ],
       window: [null, null],
     },
     {
-      name: 'no WAL but what is stored with the backup: up to its end',
+      name: 'a backup with its own WAL can be restored to its end',
       inventory: archive([1, 0, 2]),
       backups: [backup('a', 2, { hasOwnWal: true })],
       tells: ['a to 3.5'],
       window: [3.5, 3.5],
     },
     {
-      name: 'the last segment of a backup is stored with it alone, and later ones are there',
+      name: "the archive lacks a backup's last segment but has later segments",
       inventory: archive([1, 0, 2], [1, 4, 9]),
       backups: [backup('a', 2, { hasOwnWal: true })],
       tells: ['a to 3.5, 1/3-3 missing'],
       window: [3.5, 3.5],
     },
     {
-      name: 'archiving has stopped, and backups go on: only their ends can be reached',
+      name: 'only the ends of backups are recoverable after archiving stops',
       inventory: archive([1, 0, 5]),
       backups: [2, 8, 11].map((at) => backup(`b${at}`, at, { hasOwnWal: true })),
       tells: ['b2 to 6', 'b8 to 9.5', 'b11 to 12.5'],
       window: [3.5, 12.5, 6, 9.5, 9.5, 12.5],
     },
     {
-      name: 'a hole in what is stored with the backup is none',
+      name: 'a missing segment is harmless if the backup includes it',
       inventory: archive([1, 0, 1], [1, 3, 9]),
       backups: [backup('a', 2, { hasOwnWal: true })],
       tells: ['a to 10'],
       window: [3.5, 10],
     },
     {
-      name: 'a hole in the WAL of the first of two backups',
+      name: 'the first of two backups lacks required WAL',
       inventory: archive([1, 0, 2], [1, 4, 20]),
       backups: [backup('a', 2), backup('b', 9)],
       tells: [
-        'a itself needs WAL that is missing in the archive: segment 000000010000000000000003',
+        'backup a requires WAL that is missing from the archive: segment 000000010000000000000003',
         'b to 21',
       ],
       window: [10.5, 21],
     },
     {
-      name: 'a backup that ends exactly with a segment needs no more than that',
+      name: 'a backup that ends at a segment boundary needs no further segment',
       inventory: archive([1, 2, 3]),
       backups: [backup('a', 2, { stopLsn: position(4) })],
       tells: ['a to 4'],
@@ -144,7 +143,7 @@ describe('the recovery window', () => {
       window: [3.5, 16],
     },
     {
-      name: 'the segment with the fork is there of the old timeline only',
+      name: 'the fork segment exists only on the old timeline',
       inventory: archive([1, 0, 12], [2, 11, 15]),
       backups: [backup('a', 2)],
       histories: FAILOVER,
@@ -153,7 +152,7 @@ describe('the recovery window', () => {
       window: [3.5, 10],
     },
     {
-      name: 'nothing of the new timeline is archived yet: not a hole, the end',
+      name: 'an unarchived new timeline ends the window without a gap',
       inventory: archive([1, 0, 12]),
       backups: [backup('a', 2)],
       histories: FAILOVER,
@@ -162,7 +161,7 @@ describe('the recovery window', () => {
       window: [3.5, 10],
     },
     {
-      name: 'the old primary wrote on: its own timeline goes further',
+      name: "a former primary's timeline extends past the fork",
       inventory: archive([1, 0, 12], [2, 10, 15]),
       backups: [backup('a', 2)],
       histories: FAILOVER,
@@ -178,12 +177,12 @@ describe('the recovery window', () => {
       timeline: 2,
       tells: [
         'a to 16',
-        'b ends at 0/B000000 on timeline 1, but timeline 2 left that one at 0/A800000 already',
+        'backup b ends at 0/B000000 on timeline 1, but timeline 2 forked off earlier, at 0/A800000',
       ],
       window: [3.5, 16],
     },
     {
-      name: 'a backup of a standby that followed a failover while it ran',
+      name: 'a standby switched timelines during the backup',
       inventory: archive([1, 0, 9], [2, 10, 15]),
       backups: [backup('a', 9.25, { timeline: 2 })],
       histories: FAILOVER,
@@ -208,8 +207,8 @@ describe('the recovery window', () => {
       timeline: 3,
       tells: [
         'a to 9',
-        'b ends at 0/7800000 on timeline 1, but timeline 3 left that one at 0/5800000 already',
-        'c was taken on timeline 2, which does not lead to timeline 3',
+        'backup b ends at 0/7800000 on timeline 1, but timeline 3 forked off earlier, at 0/5800000',
+        'backup c was taken on timeline 2, which is not an ancestor of timeline 3',
       ],
       window: [3.5, 9],
     },
@@ -218,11 +217,11 @@ describe('the recovery window', () => {
       inventory: archive([1, 0, 9], [2, 10, 15]),
       backups: [backup('a', 2)],
       timeline: 2,
-      tells: ['the way to timeline 2 is not known: there is no 00000002.history in the archive'],
+      tells: ['the history of timeline 2 is unknown: 00000002.history is missing from the archive'],
       window: [null, null],
     },
     {
-      name: 'an increment, and one whose full backup is gone',
+      name: 'incremental backups with complete and broken chains',
       inventory: archive([1, 0, 20]),
       backups: [
         backup('full', 1),
@@ -236,9 +235,9 @@ describe('the recovery window', () => {
         'full to 21',
         'one to 21',
         'two to 21',
-        'orphan is an increment of gone, which is not there',
-        'child builds on orphan, and orphan is an increment of gone, which is not there',
-        'self is an increment of self, which is not there',
+        'the parent gone of incremental backup orphan is missing',
+        'backup child depends on orphan, and the parent gone of incremental backup orphan is missing',
+        'the parent self of incremental backup self is missing',
       ],
       window: [2.5, 21],
     },
@@ -256,12 +255,12 @@ describe('the recovery window', () => {
     });
   }
 
-  it('names what is missing behind its end', () => {
+  it('reports the missing segments after its end', () => {
     const { hole } = look({ inventory: archive([1, 0, 5], [1, 8, 9]), backups: [backup('a', 2)] });
     expect(hole).to.deep.equal({ timeline: 1, from: 6, to: 7 });
   });
 
-  it('leads exactly to the points to which one can walk, segment by segment', () => {
+  it('matches a segment-by-segment simulation of replay', () => {
     const worlds = fc.record({
       missing: fc.array(fc.record({ timeline: fc.constantFrom(1, 2), number: fc.nat(20) })),
       starts: fc.uniqueArray(fc.integer({ min: 0, max: 17 }), { minLength: 1, maxLength: 4 }),

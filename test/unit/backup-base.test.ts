@@ -48,7 +48,7 @@ const BACKUP: Backup = {
   spec: null,
 };
 
-describe('how a base backup is asked for', () => {
+describe('pg_basebackup invocation', () => {
   const ask = (
     changes: Partial<BackupOrder>,
     parentManifest: string | null = null,
@@ -60,7 +60,7 @@ describe('how a base backup is asked for', () => {
       parentManifest,
     });
 
-  it('asks for everything that makes a backup whole', () => {
+  it('requests a self-contained backup', () => {
     expect(ask({})).to.deep.equal([
       '--pgdata=/in/data',
       '--dbname=host=127.0.0.1',
@@ -75,26 +75,26 @@ describe('how a base backup is asked for', () => {
     ]);
   });
 
-  it('compresses by the server, and only what is packed', () => {
+  it('uses server-side compression only for the tar format', () => {
     expect(ask({ compression: 'lz4' })).to.include('--compress=server-lz4');
     expect(ask({ compression: 'gzip' })).to.include('--compress=server-gzip:level=1');
     expect(ask({ compression: 'none' })).to.include('--compress=none');
     expect(ask({ format: 'plain' }).join(' ')).not.to.contain('--compress');
   });
 
-  it('stores the changes to a parent', () => {
+  it('passes the parent manifest for an incremental backup', () => {
     expect(ask({}, '/b/1/data/backup_manifest')).to.include(
       '--incremental=/b/1/data/backup_manifest',
     );
   });
 
-  it('keeps the rate within what pg_basebackup takes', () => {
+  it('clamps the rate to the supported range', () => {
     expect(ask({ bytesPerSecondMax: 10 * MEGABYTE })).to.include('--max-rate=10240');
     expect(ask({ bytesPerSecondMax: 1 })).to.include('--max-rate=32');
     expect(ask({ bytesPerSecondMax: 1e13 })).to.include('--max-rate=1048576');
   });
 
-  it('puts increments together from the oldest to the newest', () => {
+  it('combines incremental backups from oldest to newest', () => {
     expect(combineArguments(['/full', '/first', '/second'], '/out')).to.deep.equal([
       '--output=/out',
       '--manifest-checksums=SHA256',
@@ -111,10 +111,10 @@ describe('how a base backup is asked for', () => {
   });
 });
 
-describe('how a dump is asked for', () => {
+describe('pg_dump invocation', () => {
   const plan = { directory: '/in/16384', database: "it's", jobs: 2 };
 
-  it('has a folder for each database, and any name', () => {
+  it('uses the directory format and quotes the database name', () => {
     const asked = dumpArguments({ ...plan, compression: 'zstd', majorVersion: 17 });
     expect(asked.slice(0, -1)).to.deep.equal([
       '--format=directory',
@@ -125,7 +125,7 @@ describe('how a dump is asked for', () => {
     expect(asked.at(-1)).to.match(/^--dbname=dbname='it\\'s' options='-c .*'$/);
   });
 
-  it('is compressed as this version of pg_dump can', () => {
+  it('uses a compression method that this pg_dump version supports', () => {
     const old = { ...plan, majorVersion: 15 } as const;
     expect(dumpArguments({ ...old, compression: 'gzip' })).to.include('--compress=1');
     expect(dumpArguments({ ...old, compression: 'none' })).to.include('--compress=0');
@@ -135,11 +135,11 @@ describe('how a dump is asked for', () => {
   });
 });
 
-describe('the room that a backup will take', () => {
+describe('the estimated backup size', () => {
   const bytes = (changes: Partial<BackupOrder>, known: readonly Backup[] = []): number =>
     Math.round(expectedBytes({ ...ORDER, ...changes }, 1000 * MEGABYTE, known) / MEGABYTE) - 64;
 
-  it('is guessed from the data the first time', () => {
+  it('is derived from the database size for the first backup', () => {
     expect(bytes({ format: 'plain' })).to.equal(1000);
     expect(bytes({ compression: 'none' })).to.equal(1000);
     expect(bytes({ method: 'snapshot', format: 'plain' })).to.equal(1000);
@@ -147,7 +147,7 @@ describe('the room that a backup will take', () => {
     expect(bytes({ parent: 'x' })).to.equal(100);
   });
 
-  it('is what the last one of its kind took, and some more', () => {
+  it('is the size of the last comparable backup plus a margin', () => {
     const older = { ...BACKUP, bytes: 1, stoppedAt: '2026-11-20T18:01:00.000Z' };
     expect(bytes({}, [BACKUP, older])).to.equal(120);
     expect(bytes({ format: 'plain' }, [BACKUP])).to.equal(1000);
@@ -157,7 +157,7 @@ describe('the room that a backup will take', () => {
   });
 });
 
-describe('what is stored of a backup', () => {
+describe('backup metadata', () => {
   const range = (timeline: number, start: string, end: string): object => ({
     Timeline: timeline,
     'Start-LSN': start,
@@ -181,7 +181,7 @@ describe('what is stored of a backup', () => {
     });
   });
 
-  it('spans the timelines that a standby followed meanwhile', () => {
+  it('spans all timelines that a standby followed during the backup', () => {
     const ranges = [range(2, '0/3000000', '0/3000100'), range(1, '0/9000', '0/3000000')];
     expect(walRangesOf(manifest([], ranges))).to.deep.equal([
       { timeline: 2, startLsn: '0/3000000', stopLsn: '0/3000100' },
@@ -192,30 +192,30 @@ describe('what is stored of a backup', () => {
       startLsn: '0/9000',
       stopLsn: '0/3000100',
     });
-    expect(() => parseManifest('{}')).to.throw('names no WAL');
+    expect(() => parseManifest('{}')).to.throw('contains no WAL range');
   });
 
-  it('is described by its backup.json', () => {
+  it('is read from backup.json', () => {
     expect(parseBackup(JSON.stringify(BACKUP))).to.deep.equal(BACKUP);
     const without = { ...BACKUP, wal: null };
     expect(parseBackup(JSON.stringify(without))).to.deep.equal(without);
   });
 
   const useless: readonly (readonly [string, string, string])[] = [
-    ['cut short', JSON.stringify(BACKUP).slice(0, 50), 'not JSON'],
-    ['empty', '', 'not JSON'],
-    ['null', 'null', 'not JSON'],
-    ['no position', JSON.stringify({ ...BACKUP, wal: { timeline: 1, startLsn: 'x' } }), 'wal'],
+    ['truncated', JSON.stringify(BACKUP).slice(0, 50), 'invalid JSON'],
+    ['empty', '', 'invalid JSON'],
+    ['null', 'null', 'invalid JSON'],
+    ['invalid LSN', JSON.stringify({ ...BACKUP, wal: { timeline: 1, startLsn: 'x' } }), 'wal'],
     ['no wal', JSON.stringify({ ...BACKUP, wal: undefined }), 'wal'],
-    ['another method', JSON.stringify({ ...BACKUP, method: 'magic' }), 'method'],
-    ['no moment', JSON.stringify({ ...BACKUP, stoppedAt: 'yesterday' }), 'stoppedAt'],
+    ['unknown method', JSON.stringify({ ...BACKUP, method: 'magic' }), 'method'],
+    ['invalid timestamp', JSON.stringify({ ...BACKUP, stoppedAt: 'yesterday' }), 'stoppedAt'],
     ['negative', JSON.stringify({ ...BACKUP, bytes: -1 }), 'bytes'],
   ];
   for (const [name, text, words] of useless) {
-    it(`is not believed: ${name}`, () => expect(parseBackup(text)).to.contain(words));
+    it(`is rejected if invalid: ${name}`, () => expect(parseBackup(text)).to.contain(words));
   }
 
-  it('is verified when verified.json says so', () => {
+  it('includes the result from a valid verified.json', () => {
     const found = { at: '2026-11-21T18:00:00.000Z', problem: null };
     expect(parseVerification(JSON.stringify(found))).to.deep.equal(found);
     expect(parseVerification('{"at":"once"}')).to.equal(null);
@@ -223,8 +223,8 @@ describe('what is stored of a backup', () => {
   });
 });
 
-describe('names that come from other machines', () => {
-  it('are those of backups', () => {
+describe('backup IDs and paths', () => {
+  it('accepts only well-formed IDs', () => {
     for (const id of ['20261121T180000Z', '20261121T180000Z-2']) {
       expect(isBackupId(id), id).to.equal(true);
     }
@@ -233,7 +233,7 @@ describe('names that come from other machines', () => {
     }
   });
 
-  it('lead nowhere else', () => {
+  it('rejects path traversal', () => {
     for (const path of ['data/base/1/1259', 'backup.json', 'data/..a']) {
       expect(isInnerPath(path), path).to.equal(true);
     }
@@ -242,7 +242,7 @@ describe('names that come from other machines', () => {
     }
   });
 
-  it('are refused in a list', () => {
+  it('rejects invalid entries in a file list', () => {
     const file = { path: 'data/a', bytes: 1, sha256: SHA256 };
     const list = { directories: ['data'], files: [file] };
     expect(parseStoredList(list)).to.deep.equal(list);
@@ -251,10 +251,10 @@ describe('names that come from other machines', () => {
     expect(parseStoredList({ ...list, directories: [1] })).to.contain('outside');
     expect(parseStoredList({ ...list, files: [{ ...file, sha256: 'x' }] })).to.contain('SHA-256');
     expect(parseStoredList({ ...list, files: [{ ...file, bytes: -1 }] })).to.contain('size');
-    expect(parseStoredList(null)).to.contain('not a list');
+    expect(parseStoredList(null)).to.contain('array is missing');
   });
 
-  it('are given so that two are never alike', () => {
+  it('generates unique IDs', () => {
     const now = new Date('2026-11-21T18:00:00.123Z');
     expect(nextBackupId(now, [])).to.equal('20261121T180000Z');
     expect(nextBackupId(now, ['20261121T180000Z', '20261121T180000Z-2'])).to.equal(
@@ -263,7 +263,7 @@ describe('names that come from other machines', () => {
   });
 });
 
-describe('what keeps a backup from being taken', () => {
+describe('a backup failure', () => {
   const explain = (words: string): OperatingError =>
     explainBackupFailure(
       new OperatingError('transient', 'ProgramFailed', words),
@@ -306,31 +306,30 @@ describe('what keeps a backup from being taken', () => {
       'NothingReplayed',
     ],
     ["ERROR:  timeline 3 found in manifest, but not in this server's history", 'ParentUnusable'],
-    ['WAL of the copy is gone: 000000010000000000000005', 'WalGone'],
+    ['WAL required by the backup has been removed: 000000010000000000000005', 'WalGone'],
     ['Connection terminated unexpectedly', 'ConnectionLost'],
     ['connect ENOENT /run/.s.PGSQL.5432', 'ConnectionLost'],
     ['backup is not in progress', 'ConnectionLost'],
     ['something else', 'BackupFailed'],
   ];
   for (const [words, reason] of rows) {
-    it(`is called ${reason}: ${words.slice(-50)}`, () => {
+    it(`is classified as ${reason}: ${words.slice(-50)}`, () => {
       expect(explain(words).code).to.equal(reason);
       expect(explain(words).message).to.match(/^taking backup 1 of pg2: /);
     });
   }
 
-  it('is told without the progress and the name of the program on every line', () => {
+  it('is reported without progress lines or program name prefixes', () => {
     const words =
       '  1/20 kB (5%), 0/1 tablespace\npg_basebackup: error: could not read COPY data: oh\n' +
       'pg_basebackup: removing data directory "/x"';
     expect(explain(words).message).to.equal(
-      'taking backup 1 of pg2: could not read COPY data: oh; removing data directory "/x" ' +
-        '(PostgreSQL was stopped or failed meanwhile: nothing was kept; it is tried again)',
+      'taking backup 1 of pg2: could not read COPY data: oh; removing data directory "/x" (PostgreSQL stopped or crashed during the operation; the partial result was discarded, and the operation will be retried)',
     );
   });
 });
 
-it('an incremental backup builds on none that is damaged or was never verified', () => {
+it('an incremental backup never uses a damaged or unverified parent', () => {
   const { pair } = switchover();
   const request: BackupRequest = {
     method: 'base',

@@ -72,13 +72,13 @@ describe('pruning', () => {
     readonly goes: readonly string[];
   }[] = [
     {
-      name: 'nothing goes without a rule',
+      name: 'deletes nothing without a policy',
       rules: {},
       backups: [base('a', 1), dump('b', 2), dump('c', 3), base('d', 4)],
       goes: [],
     },
     {
-      name: 'nothing goes without a rule, be it damaged or not verified',
+      name: 'keeps even damaged and unverified backups without a policy',
       rules: {},
       backups: [
         base('a', 1, DAMAGED),
@@ -90,7 +90,7 @@ describe('pruning', () => {
       goes: [],
     },
     {
-      name: 'a corrupt copy stays for its repair until it would have expired anyway',
+      name: 'keeps a corrupt copy for repair until it would have expired',
       rules: { keep: 2 },
       backups: [base('a', 1, CORRUPT), base('b', 2, CORRUPT), base('c', 3)],
       goes: ['a'],
@@ -102,37 +102,37 @@ describe('pruning', () => {
       goes: [],
     },
     {
-      name: 'dumps and base backups are counted for themselves',
+      name: 'counts dumps and base backups separately',
       rules: { keep: 1 },
       backups: [base('a', 1), base('b', 2), dump('c', 3), dump('d', 4), dump('e', 5)],
       goes: ['a', 'c', 'd'],
     },
     {
-      name: 'the newest dump stays however old it is',
+      name: 'keeps the newest dump regardless of age',
       rules: { maxAgeMs: 2 * HOUR_MS },
       backups: [dump('a', 1), dump('b', 2)],
       goes: ['a'],
     },
     {
-      name: 'a young dump stays beyond the count',
+      name: 'keeps a recent dump beyond the retention count',
       rules: { keep: 1, maxAgeMs: 2 * HOUR_MS },
       backups: [dump('a', 20), dump('b', 22), dump('c', 23)],
       goes: ['a'],
     },
     {
-      name: 'a dump that was taken by a clock that was ahead takes the place of no later one',
+      name: 'does not let a dump with a future timestamp displace another dump',
       rules: { keep: 1 },
       backups: [dump('a', 1), dump('b', 9000), dump('c', 20)],
       goes: ['a'],
     },
     {
-      name: 'all dumps stay while the clock of this server is behind',
+      name: "keeps all dumps while the server's clock is behind",
       rules: { keep: 1 },
       backups: [dump('a', 9000), dump('b', 9001), dump('c', 9002)],
       goes: [],
     },
     {
-      name: 'a damaged one counts for no rule',
+      name: 'does not count damaged backups',
       rules: { keep: 1 },
       backups: [
         dump('a', 1),
@@ -144,25 +144,25 @@ describe('pruning', () => {
       goes: ['a'],
     },
     {
-      name: 'a damaged one goes when all that stay are younger',
+      name: 'deletes a damaged backup once all retained backups are newer',
       rules: { keep: 1 },
       backups: [base('a', 1, DAMAGED), base('b', 2), base('c', 3), dump('d', 1, DAMAGED)],
       goes: ['a', 'b'],
     },
     {
-      name: 'a damaged one stays while others build on it',
+      name: 'keeps a damaged backup that has incremental backups',
       rules: { keep: 1 },
       backups: [base('a', 1, DAMAGED), base('b', 2, { parent: 'a' }), base('c', 3)],
       goes: ['b'],
     },
     {
-      name: 'one that was never verified takes the place of none that was',
+      name: 'does not let an unverified backup displace a verified backup',
       rules: { keep: 1 },
       backups: [base('a', 1), base('b', 2, UNVERIFIED), dump('c', 3), dump('d', 4, UNVERIFIED)],
       goes: [],
     },
     {
-      name: 'of those that were never verified the youngest stays',
+      name: 'keeps the newest unverified backup',
       rules: { keep: 2 },
       backups: [
         base('a', 1),
@@ -174,13 +174,13 @@ describe('pruning', () => {
       goes: ['b', 'd'],
     },
     {
-      name: 'one that was never verified stays beside an increment that may be of no use',
+      name: 'keeps an unverified backup if the newer incremental backup may be unusable',
       rules: { keep: 1 },
       backups: [base('a', 1, UNVERIFIED), base('b', 2, { parent: 'gone' })],
       goes: [],
     },
     {
-      name: 'what is in use stays',
+      name: 'keeps backups that are in use',
       rules: { keep: 1 },
       backups: [base('a', 1), base('b', 2), dump('c', 3), dump('d', 4)],
       inUse: ['a', 'c'],
@@ -193,7 +193,7 @@ describe('pruning', () => {
       goes: ['a'],
     },
     {
-      name: 'a damaged snapshot goes when all that stay are younger, of whichever kind',
+      name: 'deletes a damaged snapshot once all retained physical backups are newer',
       rules: { keep: 1 },
       backups: [snapshot('a', 1, DAMAGED), base('b', 2), snapshot('c', 3, DAMAGED)],
       goes: ['a'],
@@ -215,13 +215,13 @@ describe('pruning', () => {
   const floorsOf = (...backups: readonly BackupSummary[]): ReturnType<typeof walFloors> =>
     walFloors({ segmentBytes, inventory: archive([1, 0, 30]), histories: {}, backups }, null);
 
-  it('lets go of the WAL before the first base backup that is there, and of none without one', () => {
+  it('deletes WAL before the oldest base backup, and no WAL without a base backup', () => {
     expect(floorsOf(base('b', 7), base('a', 4), dump('c', 1))[0]?.below).to.equal(4);
     expect(floorsOf(dump('c', 1))[0]?.below).to.equal(0);
     expect(floorsOf(base('a', 4, DAMAGED))[0]?.below).to.equal(0);
   });
 
-  it('is not undone by the peers', () => {
+  it('does not fetch deleted WAL from peers', () => {
     const lacking = lackingFiles({
       segmentBytes,
       own: archive([1, 8, 10]),

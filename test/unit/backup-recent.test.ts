@@ -16,33 +16,33 @@ const rows: readonly {
   readonly dueAt?: readonly string[];
   readonly says: RegExp | null;
 }[] = [
-  { name: 'there never was one, and none is scheduled', last: null, says: null },
-  { name: 'the last one is whole', last: result(null), says: null },
+  { name: 'no backup exists or is scheduled', last: null, says: null },
+  { name: 'the last backup succeeded', last: result(null), says: null },
   {
-    name: 'the last one failed',
+    name: 'the last backup failed',
     last: result('no room'),
     says: /^BackupFailed: .*b1 on pg2.*no room/,
   },
   {
-    name: 'the last one was not wanted any more',
+    name: 'the last backup was cancelled',
     last: { ...result('called off by ada'), isCalledOff: true },
     says: null,
   },
   {
-    name: 'one is due in a while, another for a moment',
+    name: 'scheduled backups are in the future or within the grace period',
     last: null,
     dueAt: ['2026-01-02T02:00:00.000Z', '2026-01-01T11:00:00.001Z'],
     says: null,
   },
   {
-    name: 'one is due for an hour',
+    name: 'a backup is an hour overdue',
     last: result(null),
     dueAt: ['2026-01-02T02:00:00.000Z', '2026-01-01T11:00:00.000Z', '2026-01-01T11:30:00.000Z'],
-    says: /^BackupOverdue: .*since 2026-01-01T11:00/,
+    says: /^BackupOverdue: .*scheduled for 2026-01-01T11:00/,
   },
 ];
 
-describe('a recent backup', () => {
+describe('backup health', () => {
   for (const { name, last, dueAt = [], says } of rows) {
     it(name, () => {
       const trouble = backupTrouble(last, dueAt, NOW);

@@ -19,7 +19,7 @@ import { switchover, withState } from '../support/world';
 
 const SHA256 = 'ab'.repeat(32);
 
-describe('what a snapshot consists of', () => {
+describe('a snapshot', () => {
   const rows: readonly (readonly [path: string, isLeftOut: boolean])[] = [
     ['PG_VERSION', false],
     ['global/pg_control', false],
@@ -46,11 +46,12 @@ describe('what a snapshot consists of', () => {
     ['base/5/t3_16400', true],
   ];
   for (const [path, expected] of rows) {
-    it(`is ${expected ? 'not ' : ''}${path}`, () => expect(isLeftOut(path)).to.equal(expected));
+    it(`${expected ? 'excludes' : 'includes'} ${path}`, () =>
+      expect(isLeftOut(path)).to.equal(expected));
   }
 });
 
-it('a snapshot is ordered plain, though packed is what the request says', () => {
+it('a snapshot uses the plain format even if tar is requested', () => {
   const { pair } = switchover();
   const request: BackupRequest = {
     method: 'snapshot',
@@ -67,7 +68,7 @@ it('a snapshot is ordered plain, though packed is what the request says', () => 
   expect(begun?.order).to.include({ method: 'snapshot', format: 'plain', bytesPerSecondMax: 1024 });
 });
 
-it('a snapshot leads to points in time as a base backup does, and a dump does not', () => {
+it('snapshots and base backups support point-in-time recovery, but dumps do not', () => {
   const wal = { timeline: 1, startLsn: '0/2000028', stopLsn: '0/2000100' };
   const time = '2026-01-01T00:00:00.000Z';
   const taken = (
@@ -93,7 +94,7 @@ describe('the WAL of a snapshot', () => {
     '',
   ].join('\n');
 
-  it('begins where the label says', () => {
+  it('starts at the position in backup_label', () => {
     expect(parseBackupLabel(LABEL)).to.deep.equal({ timeline: 3, startLsn: '1/2000028' });
     expect(parseBackupLabel(LABEL.replace('START TIMELINE: 3', ''))).to.equal(null);
     expect(parseBackupLabel('')).to.equal(null);
@@ -113,17 +114,17 @@ describe('the WAL of a snapshot', () => {
     startLsn,
   });
 
-  it('is that of one timeline', () => {
+  it('is a single range on a single timeline', () => {
     const lineage = { timeline: 1, history: [] };
     expect(walOfCopy(start(1, '0/20'), '0/90', lineage)).to.deep.equal([range(1, '0/20', '0/90')]);
   });
 
-  it('is none before the start, whatever the server came through', () => {
+  it('excludes timelines before the start', () => {
     const found = walOfCopy(start(3, '0/6000000'), '0/7000000', { timeline: 3, history });
     expect(found).to.deep.equal([range(3, '0/6000000', '0/7000000')]);
   });
 
-  it('is that of all timelines that a standby followed meanwhile', () => {
+  it('spans all timelines that a standby followed during the copy', () => {
     const found = walOfCopy(start(1, '0/2000000'), '0/7000000', { timeline: 3, history });
     expect(found).to.deep.equal([
       range(1, '0/2000000', '0/3000000'),
@@ -132,7 +133,7 @@ describe('the WAL of a snapshot', () => {
     ]);
   });
 
-  it('ends where the backup ended, though the server is on a later timeline by now', () => {
+  it('ends at the stop LSN even if the server has since switched timelines', () => {
     const found = walOfCopy(start(1, '0/2000000'), '0/4000000', { timeline: 3, history });
     expect(found).to.deep.equal([
       range(1, '0/2000000', '0/3000000'),
@@ -140,7 +141,7 @@ describe('the WAL of a snapshot', () => {
     ]);
   });
 
-  it('is unknown when the history does not lead through the start', () => {
+  it('is unknown if the history lacks the start timeline', () => {
     expect(walOfCopy(start(4, '0/20'), '0/90', { timeline: 3, history })).to.equal(null);
     expect(walOfCopy(start(2, '0/20'), '0/90', { timeline: 3, history: [] })).to.equal(null);
   });
@@ -170,7 +171,7 @@ describe('the manifest of a snapshot', () => {
     );
   });
 
-  it('names no database before version 17, and is read again', () => {
+  it('omits the system identifier before version 17 and can be parsed', () => {
     const text = renderManifest({ ...content, majorVersion: 15 }) + sealOf(SHA256);
     expect(text).to.match(/^\{ "PostgreSQL-Backup-Manifest-Version": 1,\n"Files"/);
     expect(parseManifest(text)).to.deep.equal({
@@ -224,7 +225,7 @@ describe('copying a data directory', () => {
       await writeFile(copy, await readFile(source));
     };
 
-  it('clones where that can be done: not throttled, and the control file last', async () => {
+  it('clones without throttling where possible, and copies the control file last', async () => {
     const cloned: string[] = [];
     await copyDataDirectory(options({ bytesPerSecondMax: 1, clone: cloning(cloned) }));
     expect(cloned.toSorted()).to.deep.equal(COPIED);
@@ -234,7 +235,7 @@ describe('copying a data directory', () => {
   });
 
   for (const code of ['ENOTSUP', 'EXDEV', 'EINVAL']) {
-    it(`reads and writes where it cannot, and does not try again: ${code}`, async () => {
+    it(`falls back to copying without retrying the clone after ${code}`, async () => {
       let tries = 0;
       const clone = (): Promise<void> => {
         tries += 1;
@@ -254,17 +255,17 @@ describe('copying a data directory', () => {
   const failure = async (effect: Promise<unknown>): Promise<Error> =>
     await effect.then(
       () => {
-        throw new Error('it should not have worked');
+        throw new Error('expected the operation to fail');
       },
       (error: unknown) => error as Error,
     );
 
-  it('hides no other trouble', async () => {
+  it('propagates other errors', async () => {
     const clone = (): Promise<void> => Promise.reject(failing('EIO'));
     expect((await failure(copyDataDirectory(options({ clone })))).message).to.equal('EIO');
   });
 
-  it('goes on when a file is gone, but not when the place to copy to is', async () => {
+  it('tolerates a deleted source file but not a deleted destination', async () => {
     const clone: Clone = async (source, copy) => {
       if (source.endsWith('1259')) await rm(source);
       await cloneFile(source, copy).catch(async (error: unknown) => {
@@ -285,7 +286,7 @@ describe('copying a data directory', () => {
     expect(message).to.match(/^ENOENT/);
   });
 
-  it('reads a control file again that was being written', async () => {
+  it('rereads the control file after a torn read', async () => {
     const answers = [false, false, true];
     const isControlWhole = (): Promise<boolean> => Promise.resolve(answers.shift() ?? false);
     await copyDataDirectory(options({ isControlWhole }));
@@ -295,10 +296,10 @@ describe('copying a data directory', () => {
     await rm(to, { recursive: true });
     await mkdir(to);
     const { message } = await failure(copyDataDirectory(options({ isControlWhole })));
-    expect(message).to.contain('changes whenever it is read');
+    expect(message).to.contain('changed during every attempt');
   });
 
-  it('refuses a link to data elsewhere, and leaves out one to a file', async () => {
+  it('rejects directory symlinks and skips file symlinks', async () => {
     await writeFile(join(root, 'key'), 'key');
     await symlink(join(root, 'key'), join(from, 'server.key'));
     await copyDataDirectory(options());
@@ -306,23 +307,23 @@ describe('copying a data directory', () => {
 
     await symlink(root, join(from, 'base/2'));
     const { message } = await failure(copyDataDirectory(options()));
-    expect(message).to.match(/^base\/2 of the data directory is a link/);
+    expect(message).to.match(/^could not copy the data directory: base\/2 is a symbolic link/);
   });
 
-  it('refuses what is no data directory', async () => {
+  it('rejects a source that is not a data directory', async () => {
     await rm(join(from, 'global/pg_control'));
     const { message } = await failure(copyDataDirectory(options()));
-    expect(message).to.contain('it is no data directory');
+    expect(message).to.contain('is not a data directory');
   });
 
-  it('is no faster than its rate when it reads', async () => {
+  it('respects the read rate limit', async () => {
     const clone = (): Promise<void> => Promise.reject(failing('ENOTSUP'));
     const begunMs = performance.now();
     await copyDataDirectory(options({ bytesPerSecondMax: 8 * 1024 ** 2, clone }));
     expect(performance.now() - begunMs).to.be.above(100);
   });
 
-  it('ends when it is called off, also while it waits for its rate', async () => {
+  it('can be cancelled while throttled', async () => {
     const calling = new AbortController();
     const onProgress = (): Promise<void> => {
       setImmediate(() => calling.abort());
@@ -334,12 +335,12 @@ describe('copying a data directory', () => {
     expect((await failure(copying)).name).to.equal('AbortError');
   });
 
-  it('ends with what its progress throws', async () => {
+  it('propagates errors from the progress callback', async () => {
     const onProgress = (): Promise<void> => Promise.reject(new Error('no room'));
     expect((await failure(copyDataDirectory(options({ onProgress })))).message).to.equal('no room');
   });
 
-  it('finds out whether it could clone, and leaves nothing', async () => {
+  it('detects clone support without leaving files behind', async () => {
     const answer = await canClone(join(from, 'PG_VERSION'), to);
     const really = await cloneFile(join(from, 'PG_VERSION'), join(root, 'tried')).then(
       () => true,

@@ -68,147 +68,149 @@ const withLate = (
   });
 
 const SERVERS: readonly Row[] = [
-  { name: 'a sound cluster', document: document(), findings: [] },
+  { name: 'a valid cluster', document: document(), findings: [] },
   {
     name: 'one server',
     document: document({ servers: [server('pg1', 'n1')] }),
     findings: [],
   },
   {
-    name: 'a server twice',
+    name: 'a duplicate server',
     document: document({ servers: [server('pg1', 'n1'), server('pg1', 'n2')] }),
-    findings: ['spec.servers[1].name: there is a server pg1 already, at spec.servers[0]'],
+    findings: ['spec.servers[1].name: server pg1 is already declared at spec.servers[0]'],
   },
   {
-    name: 'a primary that is no server',
+    name: 'an unknown primary',
     document: document({ primary: 'pg3' }),
-    findings: ['spec.primary: there is no server "pg3"'],
+    findings: ['spec.primary: unknown server "pg3"'],
     hint: 'pg1, pg2',
   },
   {
-    name: 'a server fed from the archive, and a delayed one',
+    name: 'an archive-fed standby and a delayed standby',
     document: withLate({ replication: 'archive', hotStandby: false }, { applyDelay: '1h' }),
     findings: [],
   },
   {
-    name: 'a declared primary that is delayed on purpose',
+    name: 'a delayed standby as the declared primary',
     document: document({
       servers: [{ ...server('pg1', 'n1'), applyDelay: '1h' }, server('pg2', 'n2')],
     }),
-    findings: ['spec.primary: pg1 has `applyDelay: 1h`: it follows a primary, and cannot be it'],
+    findings: [
+      'spec.primary: pg1 has `applyDelay: 1h`, so it is a delayed standby and cannot be the primary',
+    ],
   },
   {
-    name: 'nobody but late standbys',
+    name: 'only delayed standbys',
     document: document({
       servers: [server('pg1', 'n1'), { ...server('pg2', 'n2'), replication: 'archive' }],
     }),
     findings: [
-      'spec.servers: every standby is delayed on purpose: nobody can take over when pg1 is gone',
+      'spec.servers: all standbys are delayed, so none can be promoted automatically if pg1 fails',
     ],
   },
   {
-    name: 'a commit that would have to wait for a late standby',
+    name: 'synchronous replication that would need a delayed standby',
     document: withLate(
       { replication: 'archive' },
       { applyDelay: '1h' },
       { replication: { synchronous: { number: 2 } } },
     ),
     findings: [
-      'spec.replication.synchronous.number: 2 standbys must have every commit, and there is 1',
+      'spec.replication.synchronous.number: synchronous replication requires 2 standbys, but only 1 is eligible',
     ],
   },
   {
-    name: 'a late standby with a priority',
+    name: 'a delayed standby with a priority',
     document: withLate(
       { replication: 'archive' },
       { applyDelay: '1h' },
       { failover: { priorities: { pg3: 0, pg4: 50 } } },
     ),
     findings: [
-      'spec.failover.priorities.pg4: pg4 has `applyDelay: 1h`: it never takes over by itself',
+      'spec.failover.priorities.pg4: pg4 has `applyDelay: 1h`, so it is never promoted automatically',
     ],
   },
   {
-    name: 'a streaming standby that does not answer',
+    name: 'a streaming standby without hot standby',
     document: withLate({ hotStandby: false }, {}),
     findings: [
-      'spec.servers[2].hotStandby: a standby that streams must answer queries: it may have to take over',
+      'spec.servers[2].hotStandby: a streaming standby requires hot standby, because it may have to be promoted',
     ],
     hint: '`replication: archive`',
   },
   {
-    name: 'delays that are no delays',
+    name: 'apply delays out of range',
     document: withLate({ applyDelay: '1ms' }, { applyDelay: '30d' }),
     findings: [
-      'spec.servers[2].applyDelay: nobody would notice a mistake in so short a time',
-      'spec.servers[3].applyDelay: PostgreSQL cannot wait so long',
+      'spec.servers[2].applyDelay: the apply delay is too short to protect against mistakes',
+      'spec.servers[3].applyDelay: the apply delay exceeds the supported maximum',
     ],
   },
   {
-    name: 'a feed of whole segments only',
+    name: 'an archive-fed standby without an archive timeout',
     document: withLate({ replication: 'archive' }, {}, { archive: { timeout: '0s' } }),
     findings: [
-      'spec.servers[2].replication: pg3 gets only whole segments of WAL: while little is written it may fall behind by days',
+      'spec.servers[2].replication: pg3 receives only complete WAL segments, so it may lag by days when write activity is low',
     ],
   },
   {
-    name: 'two servers on one port of a hostname',
+    name: 'the same host name and port',
     document: document({ servers: [server('pg1', 'n1'), server('pg2', 'n1', 5432)] }),
-    findings: ['spec.servers[1].port: port 5432 of this node belongs to server pg1'],
+    findings: ['spec.servers[1].port: port 5432 on this node is already used by server pg1'],
   },
   {
-    name: 'two servers on two ports of a hostname',
+    name: 'the same host name with different ports',
     document: document({ servers: [server('pg1', 'n1'), server('pg2', 'n1', 5433)] }),
     findings: [],
   },
   {
-    name: 'two servers on one port of the same labels, in another order',
+    name: 'the same port and labels in a different order',
     document: document({
       servers: [
         labelled('pg1', { rack: 'b', disk: 'fast' }),
         labelled('pg2', { disk: 'fast', rack: 'b' }),
       ],
     }),
-    findings: ['spec.servers[1].port: port 5432 of this node belongs to server pg1'],
+    findings: ['spec.servers[1].port: port 5432 on this node is already used by server pg1'],
   },
   {
-    name: 'two servers on two labels',
+    name: 'different labels',
     document: document({
       servers: [labelled('pg1', { rack: 'a' }), labelled('pg2', { rack: 'b' })],
     }),
     findings: [],
   },
   {
-    name: 'two servers on one port of one id',
+    name: 'the same node ID and port',
     document: document({
       servers: [
         { name: 'pg1', node: { id: '24ifsmvkjbyhk0a7xjf2q3v5d' } },
         { name: 'pg2', node: { id: '24ifsmvkjbyhk0a7xjf2q3v5d' } },
       ],
     }),
-    findings: ['spec.servers[1].port: port 5432 of this node belongs to server pg1'],
+    findings: ['spec.servers[1].port: port 5432 on this node is already used by server pg1'],
   },
   {
-    name: 'no label at all',
+    name: 'an empty label selector',
     document: document({ servers: [server('pg1', 'n1'), labelled('pg2', {})] }),
-    findings: ['spec.servers[1].node.labels: no label is given, and that fits every node'],
+    findings: ['spec.servers[1].node.labels: an empty label selector matches every node'],
   },
   {
-    name: "a port of Swarm's own",
+    name: 'ports reserved by Swarm',
     document: document({ servers: [server('pg1', 'n1', 2377), server('pg2', 'n2', 7946)] }),
     findings: [
-      'spec.servers[0].port: Swarm itself listens on port 2377 of every node',
-      'spec.servers[1].port: Swarm itself listens on port 7946 of every node',
+      'spec.servers[0].port: port 2377 is reserved by Docker Swarm',
+      'spec.servers[1].port: port 7946 is reserved by Docker Swarm',
     ],
   },
   {
-    name: 'names that make too long a service name',
+    name: 'a service name that is too long',
     document: document(
       { primary: 'pg1', servers: [server('pg1', 'n1'), server('b'.repeat(25), 'n2')] },
       'a'.repeat(30),
     ),
     findings: [
-      `spec.servers[1].name: the names of the cluster and of the server "${'b'.repeat(25)}" are too long together`,
+      `spec.servers[1].name: the cluster name and the server name "${'b'.repeat(25)}" are too long to form a service name`,
     ],
     hint: 'by 1 characters',
   },
@@ -225,7 +227,7 @@ const SERVERS: readonly Row[] = [
     document: document({ network: { subnet: '10.0.201.0/24' } }),
     others: [ledger],
     findings: [
-      'spec.servers[0].port: port 5432 of this node belongs to server pg1 of cluster ledger',
+      'spec.servers[0].port: port 5432 on this node is already used by server pg1 of cluster ledger',
     ],
   },
   {
@@ -235,11 +237,11 @@ const SERVERS: readonly Row[] = [
       { cluster: 'a-b', subnet: '10.9.0.0/24', servers: [{ name: 'c', node: { hostname: 'n1' } }] },
     ],
     findings: [
-      'spec.servers[0].name: the service pgswarm-a-b-c belongs to server c of cluster a-b',
+      'spec.servers[0].name: the service name pgswarm-a-b-c is already used by server c of cluster a-b',
     ],
   },
   {
-    name: 'the cluster itself among the others',
+    name: "no conflict with the cluster's own stored spec",
     document: document({}, 'ledger'),
     others: [ledger],
     findings: [],
@@ -258,19 +260,19 @@ const NETWORK: readonly Row[] = [
   {
     name: 'not a subnet',
     document: network('10.0.200.0'),
-    findings: ['spec.network.subnet: "10.0.200.0" is not an IPv4 subnet'],
+    findings: ['spec.network.subnet: invalid IPv4 subnet "10.0.200.0"'],
   },
   {
-    name: 'another major version than that of the data',
+    name: 'a major version change with existing data',
     document: document({ postgres: { version: 18 } }),
     others: [{ cluster: 'orders', subnet: '10.0.200.0/24', dataVersion: 17 }],
     findings: [
-      'spec.postgres.version: the data of this cluster is of PostgreSQL 17, and no other major version reads it',
+      "spec.postgres.version: the major version cannot be changed: this cluster's data was initialized by PostgreSQL 17",
     ],
-    hint: 'write 17; for 18 make a new cluster, and load a dump of this one',
+    hint: 'keep version 17; to move to 18, create a new cluster and load a dump of this cluster',
   },
   {
-    name: 'another major version while there is no data',
+    name: 'a major version change before initialization',
     document: document({ postgres: { version: 18 } }),
     others: [{ cluster: 'orders', subnet: '10.0.200.0/24' }],
     findings: [],
@@ -286,7 +288,7 @@ const NETWORK: readonly Row[] = [
   {
     name: 'too small for two servers',
     document: network('10.0.200.0/29'),
-    findings: ['spec.network.subnet: 10.0.200.0/29 has 8 addresses, and 2 servers need 9'],
+    findings: ['spec.network.subnet: 10.0.200.0/29 has 8 addresses, but 2 servers need 9'],
     hint: '/28',
   },
   { name: 'just large enough', document: network('10.0.200.0/28'), findings: [] },
@@ -294,25 +296,25 @@ const NETWORK: readonly Row[] = [
   {
     name: 'too small for 16 servers',
     document: network('10.0.200.0/27', 16),
-    findings: ['spec.network.subnet: 10.0.200.0/27 has 32 addresses, and 16 servers need 51'],
+    findings: ['spec.network.subnet: 10.0.200.0/27 has 32 addresses, but 16 servers need 51'],
     hint: '/26',
   },
   {
     name: 'a public range is a warning',
     document: network('8.8.8.0/24'),
     findings: [
-      'spec.network.subnet: 8.8.8.0/24 is not a private range: the servers cannot reach what really has these addresses',
+      'spec.network.subnet: 8.8.8.0/24 is not a private range, so the servers cannot reach the public hosts that use these addresses',
     ],
   },
   {
     name: 'loopback',
     document: network('127.0.0.0/24'),
-    findings: ['spec.network.subnet: 127.0.0.0/24 holds addresses that no network can have'],
+    findings: ['spec.network.subnet: 127.0.0.0/24 contains reserved addresses'],
   },
   {
     name: 'everything',
     document: network('0.0.0.0/0'),
-    findings: ['spec.network.subnet: 0.0.0.0/0 holds addresses that no network can have'],
+    findings: ['spec.network.subnet: 0.0.0.0/0 contains reserved addresses'],
   },
 ];
 
@@ -331,141 +333,145 @@ const limited = (
 
 const RESOURCES: readonly Row[] = [
   {
-    name: 'a memory limit without buffers that fit it',
+    name: 'a memory limit without shared_buffers',
     document: limited('8GB'),
     findings: [
-      'spec.postgres.parameters.shared_buffers: PostgreSQL uses 128MB of the memory that it may take for its buffers',
+      'spec.postgres.parameters.shared_buffers: shared_buffers is not set, so PostgreSQL uses 128MB regardless of the memory limit',
     ],
     hint: '`shared_buffers: 2048MB` and `effective_cache_size: 6144MB`',
   },
-  { name: 'a memory limit and its buffers', document: limited('8GB', '2GB'), findings: [] },
   {
-    name: 'buffers that leave no room, in pages',
+    name: 'a memory limit with suitable shared_buffers',
+    document: limited('8GB', '2GB'),
+    findings: [],
+  },
+  {
+    name: 'excessive shared_buffers, given in pages',
     document: limited('1GB', 100_000),
     findings: [
-      'spec.postgres.parameters.shared_buffers: 100000 is more than half of the memory that the server may take: it is killed when its sessions want the rest',
+      'spec.postgres.parameters.shared_buffers: 100000 is more than half of the memory limit, so PostgreSQL may run out of memory and be killed',
     ],
   },
   {
-    name: 'more kept than may be taken',
+    name: 'reservations above the limits',
     document: limited('1GB', '256MB', { cpus: 4, memory: '2GB' }),
     findings: [
-      'spec.resources.reservations.cpus: more is kept for a server than it may take',
-      'spec.resources.reservations.memory: more is kept for a server than it may take',
+      'spec.resources.reservations.cpus: the reservation exceeds the limit',
+      'spec.resources.reservations.memory: the reservation exceeds the limit',
     ],
   },
   {
-    name: 'limits that are none',
+    name: 'invalid memory sizes',
     document: limited('8G', '2GB', { memory: '16MB' }),
     findings: [
-      'spec.resources.limits.memory: "8G" is not a size: there is no unit G',
-      'spec.resources.reservations.memory: PostgreSQL cannot work in so little memory',
+      'spec.resources.limits.memory: invalid size "8G": unknown unit G',
+      'spec.resources.reservations.memory: this is not enough memory to run PostgreSQL',
     ],
   },
 ];
 
 const owned = (name: string, reason: string): Row =>
-  parameters(name, 'x', `${name} belongs to pgswarm: ${reason}`);
+  parameters(name, 'x', `${name} is managed by pgswarm: ${reason}`);
 
 const PARAMETERS: readonly Row[] = [
   parameters('shared_buffers', '256MB'),
   parameters('shared_preload_libraries', 'pg_stat_statements'),
   parameters('pg_stat_statements.max', 1000),
   parameters('autovacuum', true),
-  owned(
-    'primary_conninfo',
-    'it says whom a standby follows, and pgswarm changes that with every change of primary',
-  ),
+  owned('primary_conninfo', "each standby's upstream is reconfigured whenever the primary changes"),
   owned(
     'primary_slot_name',
-    'it says whom a standby follows, and pgswarm changes that with every change of primary',
+    "each standby's upstream is reconfigured whenever the primary changes",
   ),
   owned(
     'restore_command',
-    'every server archives its WAL, and restores from its own and its peers’ archives',
+    "every server archives its WAL and restores WAL from the cluster's archives",
   ),
   owned(
     'archive_mode',
-    'every server archives its WAL, and restores from its own and its peers’ archives',
+    "every server archives its WAL and restores WAL from the cluster's archives",
   ),
   owned(
     'archive_library',
-    'every server archives its WAL, and restores from its own and its peers’ archives',
+    "every server archives its WAL and restores WAL from the cluster's archives",
   ),
   owned('port', 'PostgreSQL always listens on 5432 in its container'),
-  owned('listen_addresses', 'the other servers and the published port must reach it'),
   owned(
-    'recovery_target_time',
-    'it ends recovery at a point; a standby follows its primary for ever',
+    'listen_addresses',
+    'PostgreSQL must be reachable from the other servers and through the published port',
   ),
-  owned('ssl', 'pgswarm makes the certificates'),
-  owned('ssl_cert_file', 'pgswarm makes the certificates'),
-  owned('full_page_writes', 'without it a crash or a copy leaves pages that are silently wrong'),
-  owned('include_if_exists', 'a file that is not in the spec would differ from server to server'),
+  owned('recovery_target_time', 'standbys must remain in recovery indefinitely'),
+  owned('ssl', 'TLS certificates are configured automatically'),
+  owned('ssl_cert_file', 'TLS certificates are configured automatically'),
+  owned(
+    'full_page_writes',
+    'disabling this parameter can cause silent data corruption after a crash or in a backup',
+  ),
+  owned('include_if_exists', 'an included file could differ between servers'),
   {
-    name: 'an owned parameter in capitals',
+    name: 'a managed parameter in mixed case',
     document: withPostgres({ parameters: { FSync: false } }),
     findings: [
-      'spec.postgres.parameters.FSync: fsync belongs to pgswarm: without it a crash or a copy leaves pages that are silently wrong',
+      'spec.postgres.parameters.FSync: fsync is managed by pgswarm: disabling this parameter can cause silent data corruption after a crash or in a backup',
     ],
   },
-  parameters(
-    'data_checksums',
-    true,
-    'data_checksums is a preset of PostgreSQL that no file can set',
-  ),
+  parameters('data_checksums', true, 'data_checksums is a read-only PostgreSQL parameter'),
   parameters('wal_level', 'logical'),
   parameters(
     'wal_level',
     'minimal',
-    'wal_level "minimal" is not enough: standbys need replica or logical',
+    'wal_level "minimal" is not sufficient: standbys require replica or logical',
   ),
   parameters('default_transaction_isolation', 'repeatable read'),
   parameters(
     'default_transaction_isolation',
     'Serializable',
-    'standbys refuse every query of a session that does not ask for less itself',
+    'standbys do not support serializable transactions, so queries on a standby fail unless the session sets a lower isolation level',
   ),
   parameters('transaction_timeout', '30s'),
   parameters('transaction_timeout', 0),
   parameters(
     'transaction_timeout',
     30,
-    '30 ms are over before a session has begun on a busy machine: nobody could log in',
+    'a timeout of 30 ms can expire during session startup on a busy machine, which would prevent all logins',
   ),
   parameters('password_encryption', 'scram-sha-256'),
   parameters(
     'password_encryption',
     'md5',
-    'password_encryption "md5" makes passwords that can be stolen: pgswarm allows scram-sha-256 only',
+    'password_encryption "md5" is insecure: only scram-sha-256 is allowed',
   ),
   parameters('max_wal_senders', 4),
-  parameters('max_wal_senders', 3, 'max_wal_senders 3 is too small: the servers need 4'),
-  parameters('max_wal_senders', 'many', 'max_wal_senders "many" is not a number'),
+  parameters('max_wal_senders', 3, 'max_wal_senders 3 is too small: this cluster needs at least 4'),
+  parameters(
+    'max_wal_senders',
+    'many',
+    'invalid value "many" for max_wal_senders: expected a non-negative integer',
+  ),
   parameters('max_replication_slots', 2),
   parameters(
     'max_replication_slots',
     1,
-    'max_replication_slots 1 is too small: the servers need 2',
+    'max_replication_slots 1 is too small: this cluster needs at least 2',
   ),
   parameters(
     'work_mem',
     "4MB\nfsync = 'off'",
-    'the value has a line break or another control character in it',
+    'the value contains a line break or other control character',
   ),
-  parameters('work_mem', '4MB\0', 'the value has a line break or another control character in it'),
+  parameters('work_mem', '4MB\0', 'the value contains a line break or other control character'),
   {
-    name: 'a name that would begin another line',
+    name: 'a parameter name with a line break',
     document: withPostgres({ parameters: { 'work_mem = 1\nfsync': 'off' } }),
     findings: [
-      'spec.postgres.parameters["work_mem = 1\\nfsync"]: "work_mem = 1\\nfsync" is not a name of a parameter',
+      'spec.postgres.parameters["work_mem = 1\\nfsync"]: invalid parameter name "work_mem = 1\\nfsync"',
     ],
   },
   {
-    name: 'a parameter twice, in other letters',
+    name: 'a duplicate parameter in a different case',
     document: withPostgres({ parameters: { work_mem: '4MB', Work_Mem: '8MB' } }),
     findings: [
-      'spec.postgres.parameters.Work_Mem: "Work_Mem" is the same parameter as "work_mem": PostgreSQL does not tell capitals from small letters',
+      'spec.postgres.parameters.Work_Mem: "Work_Mem" is the same parameter as "work_mem", because parameter names are case-insensitive',
     ],
   },
 ];
@@ -482,79 +488,91 @@ const HBA: readonly Row[] = [
   hba('host "replication" barman all scram-sha-256'),
   hba(
     'host replication barman all scram-sha-256',
-    'this line never matches: only standbys of this cluster may replicate all of it, since commits may wait for whoever has their name',
+    "this line never matches: physical replication is restricted to this cluster's standbys, because other clients could impersonate a synchronous standby",
   ),
   hba(
     'host all postgres,"pgswarm_replication" all scram-sha-256',
-    'this line never matches: nobody logs in as postgres,"pgswarm_replication" over the network',
+    'this line never matches: clients cannot log in as postgres,"pgswarm_replication" over the network',
   ),
   hba('host all postgres,barman all scram-sha-256'),
   hba(
     'host all all all trust',
-    'trust lets in everybody who can reach the port, without a password',
+    'trust authentication allows anyone who can reach the port to log in without a password',
   ),
-  hba('local all all trust', 'trust lets in everybody who can reach the port, without a password'),
-  hba('host all all all password', 'password sends the password in clear text'),
-  hba('host all all all md5', 'md5 makes hashes that can be used like the password itself'),
+  hba(
+    'local all all trust',
+    'trust authentication allows anyone who can reach the port to log in without a password',
+  ),
+  hba('host all all all password', 'password authentication sends the password in clear text'),
+  hba(
+    'host all all all md5',
+    'md5 authentication uses hashes that an attacker can use in place of the password',
+  ),
   hba(
     'host all all 0.0.0.0 0.0.0.0 trust',
-    'trust lets in everybody who can reach the port, without a password',
+    'trust authentication allows anyone who can reach the port to log in without a password',
   ),
   hba(
     'host all all all reject',
-    'this line refuses every client: it is the first, and for every connection',
+    'this line rejects every client because it comes first and matches every connection',
   ),
   hba('host all app all reject'),
   {
-    name: 'a line behind one for every connection',
+    name: 'a line after a catch-all line',
     document: withPostgres({
       hba: ['host all all all scram-sha-256', 'local all all peer', 'host app app all reject'],
     }),
     findings: [
-      'spec.postgres.hba[2]: this line never matches: line 1 is for every connection, and the first that matches decides',
+      'spec.postgres.hba[2]: this line never matches: line 1 matches every connection, and the first match wins',
     ],
   },
   hba(
     'host all all 10.0.0.0/8 ldap ldapserver=x',
-    'ldap needs the password in clear text, which anybody on the way can read without TLS',
+    'ldap authentication sends the password in clear text, which can be intercepted without TLS',
   ),
   hba('hostssl all all all ldap ldapserver=x'),
-  hba('host all all all scram', '"scram" is not a method of authentication'),
-  hba('host all all all constructor', '"constructor" is not a method of authentication'),
-  hba('host all all all peer', 'peer is for local connections only'),
-  hba('host all all all', 'the method is missing'),
-  hba('host all all', 'the address and the method are missing'),
-  hba('host all', 'the line is too short'),
-  hba('hosts all all all reject', '"hosts" is not a type of connection'),
-  hba('   ', 'there is no rule in this line'),
-  hba('# nobody', 'there is no rule in this line'),
+  hba('host all all all scram', 'invalid authentication method "scram"'),
+  hba('host all all all constructor', 'invalid authentication method "constructor"'),
+  hba('host all all all peer', 'peer authentication is only supported for local connections'),
+  hba('host all all all', 'the authentication method is missing'),
+  hba('host all all', 'the address and authentication method are missing'),
+  hba('host all', 'the line has too few fields'),
+  hba('hosts all all all reject', 'invalid connection type "hosts"'),
+  hba('   ', 'this line contains no rule'),
+  hba('# nobody', 'this line contains no rule'),
   hba('host all all 10.0.0.1 scram-sha-256', 'the address "10.0.0.1" has no prefix length'),
   hba('host all all ::1 scram-sha-256', 'the address "::1" has no prefix length'),
-  hba('host all all 10.0.0.0/33 scram-sha-256', '"10.0.0.0/33" is not an address'),
-  hba('host all all 10.0.256.0/24 scram-sha-256', '"10.0.256.0/24" is not an address'),
-  hba('host all all 1:2:3:4:5:6:7::8/64 scram-sha-256', '"1:2:3:4:5:6:7::8/64" is not an address'),
-  hba('host all all 1::2::3/64 scram-sha-256', '"1::2::3/64" is not an address'),
-  hba('host "all all all reject', 'a quotation mark is not closed'),
-  hba('host @list all all reject', 'a name with @ is read from a file that is not in the spec'),
-  hba('include /etc/passwd', 'a file that is not in the spec would differ from server to server'),
-  hba('host all all all reject now', '"now" is not an option of the method'),
+  hba('host all all 10.0.0.0/33 scram-sha-256', 'invalid address "10.0.0.0/33"'),
+  hba('host all all 10.0.256.0/24 scram-sha-256', 'invalid address "10.0.256.0/24"'),
+  hba('host all all 1:2:3:4:5:6:7::8/64 scram-sha-256', 'invalid address "1:2:3:4:5:6:7::8/64"'),
+  hba('host all all 1::2::3/64 scram-sha-256', 'invalid address "1::2::3/64"'),
+  hba('host "all all all reject', 'unterminated quoted string'),
+  hba(
+    'host @list all all reject',
+    'file references with @ are not allowed, because the file is not part of the spec',
+  ),
+  hba(
+    'include /etc/passwd',
+    'include directives are not allowed, because the included file could differ between servers',
+  ),
+  hba('host all all all reject now', 'invalid authentication option "now"'),
   hba(
     'hostssl all all all cert',
-    'this line lets nobody in: certificates of clients are not part of this version',
+    'no client can log in through this line, because client certificates are not supported',
   ),
   hba(
     'host all all all reject\nhost all all all trust',
-    'a line break, or a backslash at the end, would make this line more than one',
+    'a rule must not contain a line break or other control character, or end with a backslash',
   ),
   hba(
     'host all all all reject \\',
-    'a line break, or a backslash at the end, would make this line more than one',
+    'a rule must not contain a line break or other control character, or end with a backslash',
   ),
 ];
 
 const NAMES: readonly Row[] = [
   {
-    name: 'names of its own',
+    name: 'custom names',
     document: withPostgres({ database: 'orders', owner: 'o_1' }),
     findings: [],
   },
@@ -562,80 +580,82 @@ const NAMES: readonly Row[] = [
     name: 'the database postgres',
     document: withPostgres({ database: 'postgres', owner: 'postgres' }),
     findings: [
-      'spec.postgres.database: "postgres" has a meaning of its own in PostgreSQL',
-      'spec.postgres.owner: "postgres" has a meaning of its own in PostgreSQL',
+      'spec.postgres.database: the name "postgres" is reserved by PostgreSQL',
+      'spec.postgres.owner: the name "postgres" is reserved by PostgreSQL',
     ],
   },
   {
-    name: 'names that belong to others',
+    name: 'reserved prefixes',
     document: withPostgres({ database: 'pg_data', owner: 'pgswarm_replication' }),
     findings: [
-      'spec.postgres.database: names that start with pg_ belong to PostgreSQL',
-      'spec.postgres.owner: names that start with pgswarm_ belong to pgswarm',
+      'spec.postgres.database: names that start with pg_ are reserved by PostgreSQL',
+      'spec.postgres.owner: names that start with pgswarm_ are reserved by pgswarm',
     ],
   },
   {
-    name: 'a name that ends its quotes',
+    name: 'a name that contains a double quote',
     document: withPostgres({ database: 'a"; DROP DATABASE b' }),
-    findings: ['spec.postgres.database: "a\\"; DROP DATABASE b" is not a plain PostgreSQL name'],
+    findings: ['spec.postgres.database: invalid PostgreSQL identifier "a\\"; DROP DATABASE b"'],
   },
   {
     name: 'a name of 64 characters',
     document: withPostgres({ owner: 'a'.repeat(64) }),
-    findings: [`spec.postgres.owner: "${'a'.repeat(60)}…" is not a plain PostgreSQL name`],
+    findings: [`spec.postgres.owner: invalid PostgreSQL identifier "${'a'.repeat(60)}…"`],
   },
 ];
 
 const BOUNDS: readonly Row[] = [
   {
-    name: 'quantities that cannot be read',
+    name: 'malformed quantities',
     document: document({
       switchover: { maxLag: '16', timeout: 'soon' },
       failover: { ttl: '5', maxLag: '16mb' },
     }),
     findings: [
-      'spec.failover.maxLag: "16mb" is not a size: there is no unit mb, the unit is written MB',
-      'spec.failover.ttl: "5" is not a duration: the unit is missing',
-      'spec.switchover.maxLag: "16" is not a size: the unit is missing',
-      'spec.switchover.timeout: "soon" is not a duration',
+      'spec.failover.maxLag: invalid size "16mb": unknown unit mb (did you mean MB?)',
+      'spec.failover.ttl: invalid duration "5": the unit is missing',
+      'spec.switchover.maxLag: invalid size "16": the unit is missing',
+      'spec.switchover.timeout: invalid duration "soon"',
     ],
   },
   {
-    name: 'a lease that cannot hold',
+    name: 'a lease that is too short',
     document: document({ failover: { ttl: '1s' } }),
     findings: [
-      'spec.failover.ttl: a lease of 1s cannot hold: 2 missed heartbeats 2s + a slow answer 0.6s + stop 0.4s + kill 0.5s + drift 0.1s = 3.6s',
+      'spec.failover.ttl: a lease of 1s is too short to cover 2s for 2 missed heartbeats + 0.6s for a slow response + 0.4s for shutdown + 0.5s for forced termination + 0.1s for clock drift = 3.6s',
     ],
   },
   {
     name: 'a timeout that is too short',
     document: document({ switchover: { timeout: '10ms' } }),
-    findings: ['spec.switchover.timeout: no switchover can be done in so short a time'],
+    findings: ['spec.switchover.timeout: the timeout is too short for a switchover to complete'],
   },
   {
     name: 'a timeout that is too long',
     document: document({ switchover: { timeout: '1d' } }),
-    findings: ['spec.switchover.timeout: writes would be stopped too long'],
+    findings: [
+      'spec.switchover.timeout: the timeout is too long and would allow excessive write downtime',
+    ],
   },
   {
-    name: 'a delay and a time to fall back that are too long',
+    name: 'failover and failback delays that are too long',
     document: document({ failover: { delay: '61m', failback: 'auto', failbackAfter: '8d' } }),
     findings: [
-      'spec.failover.delay: a cluster without a primary would wait too long; `mode: manual` waits for a person',
-      'spec.failover.failbackAfter: nobody would expect the role to move by itself after so long a time',
+      'spec.failover.delay: the failover delay is too long; to wait for a user instead, set `mode: manual`',
+      'spec.failover.failbackAfter: the failback delay is too long and would cause an unexpected switchover',
     ],
-    hint: 'use something from 0s to 1h; the default is 0s',
+    hint: 'use a value between 0s and 1h; the default is 0s',
   },
   {
-    name: 'a time to fall back that is too short',
+    name: 'a failback delay that is too short',
     document: document({ failover: { failback: 'auto', failbackAfter: '9s' } }),
     findings: [
-      'spec.failover.failbackAfter: a server that has only just come back may be gone again in a moment',
+      'spec.failover.failbackAfter: the failback delay is too short to show that the recovered server is stable',
     ],
-    hint: 'from 10s to 7d; the default is 5m',
+    hint: 'between 10s and 7d; the default is 5m',
   },
   {
-    name: 'the longest and the shortest that is possible',
+    name: 'boundary values',
     document: document({
       switchover: { timeout: '1s' },
       failover: { ttl: '4s', delay: '1h', failback: 'auto', failbackAfter: '7d' },
@@ -679,66 +699,64 @@ const tree = (
 
 const UPSTREAMS: readonly Row[] = [
   {
-    name: 'a standby of a standby of a standby',
+    name: 'two levels of cascading',
     document: tree({ pg4: 'pg3', pg3: 'pg2' }),
     findings: [],
   },
   {
-    name: 'a chain through the primary: what is declared of that counts when it is a standby',
+    name: 'an upstream on the primary, which applies only after demotion',
     document: tree({ pg1: 'pg2', pg3: 'pg1' }),
     findings: [],
   },
   {
-    name: 'a loop',
+    name: 'a cycle',
     document: tree({ pg2: 'pg4', pg3: 'pg2', pg4: 'pg3' }),
     findings: [
-      'spec.servers[1].upstream: these servers follow each other in a circle: pg2 → pg4 → pg3 → pg2',
+      'spec.servers[1].upstream: the upstream settings form a cycle: pg2 → pg4 → pg3 → pg2',
     ],
-    hint: 'remove `upstream` from one of them',
+    hint: 'remove `upstream` from one of these servers',
   },
   {
-    name: 'a loop through the primary, which would begin to turn with a switchover',
+    name: 'a cycle through the primary',
     document: tree({ pg1: 'pg2', pg2: 'pg1' }),
-    findings: [
-      'spec.servers[0].upstream: these servers follow each other in a circle: pg1 → pg2 → pg1',
-    ],
+    findings: ['spec.servers[0].upstream: the upstream settings form a cycle: pg1 → pg2 → pg1'],
   },
   {
-    name: 'a server that follows itself',
+    name: 'a server that is its own upstream',
     document: tree({ pg3: 'pg3' }),
-    findings: ['spec.servers[2].upstream: pg3 cannot follow itself'],
+    findings: ['spec.servers[2].upstream: pg3 cannot be its own upstream'],
   },
   {
     name: 'an upstream that does not exist',
     document: tree({ pg3: 'pg22' }),
-    findings: ['spec.servers[2].upstream: there is no server "pg22"'],
+    findings: ['spec.servers[2].upstream: unknown server "pg22"'],
     hint: 'did you mean `pg2`?',
   },
   {
     name: 'an upstream that is delayed',
     document: tree({ pg3: 'pg2' }, { pg2: { applyDelay: '1h' } }),
-    findings: ['spec.servers[2].upstream: pg2 is delayed on purpose, and passes no WAL on'],
+    findings: ['spec.servers[2].upstream: pg2 is a delayed standby and cannot be an upstream'],
   },
   {
-    name: 'an upstream of a server that streams from nobody',
+    name: 'an upstream on an archive-fed standby',
     document: tree({ pg3: 'pg2' }, { pg3: { replication: 'archive' } }),
     findings: [
-      'spec.servers[2].upstream: pg3 is fed from the archives alone (`replication: archive`), and follows nobody',
+      'spec.servers[2].upstream: pg3 cannot have an upstream, because it receives WAL only from the archives (`replication: archive`)',
     ],
   },
   {
-    name: 'fewer standbys at the primary than a commit waits for',
+    name: 'too few direct standbys for synchronous replication',
     document: tree({ pg3: 'pg2', pg4: 'pg2' }, {}, synchronous(2)),
     findings: [
-      'spec.servers: 2 standbys that can take over must follow pg1 itself, and without `upstream` pg2 does: so every server follows pg1',
+      'spec.servers: `upstream` is ignored on all servers, because at least 2 failover candidates must stream directly from pg1 (configured to do so: pg2)',
     ],
-    hint: 'remove `upstream` from as many servers as are missing',
+    hint: 'remove `upstream` from enough failover candidates',
   },
   {
-    name: 'nobody at the primary who can take over',
+    name: 'no failover candidate among the direct standbys',
     document: tree({ pg3: 'pg2', pg4: 'pg2' }, {}, { failover: { priorities: { pg2: 0 } } }),
     findings: [
-      'spec.servers: a standby that can take over must follow pg1 itself, and without `upstream` none does: so every server follows pg1',
+      'spec.servers: `upstream` is ignored on all servers, because at least one failover candidate must stream directly from pg1 (configured to do so: none)',
     ],
   },
 ];
@@ -755,70 +773,70 @@ const AVAILABILITY: readonly Row[] = [
     findings: [],
   },
   {
-    name: 'each of the standbys, as long as they are there',
+    name: 'all standbys synchronous with preferred durability',
     document: trio(synchronous(2)),
     findings: [],
   },
   {
-    name: 'more synchronous standbys than there are',
+    name: 'more synchronous standbys than standbys',
     document: trio(synchronous(3, { durability: 'required' })),
     findings: [
-      'spec.replication.synchronous.number: 3 standbys must have every commit, and there are 2',
+      'spec.replication.synchronous.number: synchronous replication requires 3 standbys, but only 2 are eligible',
     ],
     hint: 'use 2 or less',
   },
   {
-    name: 'a synchronous standby of none',
+    name: 'synchronous replication without a standby',
     document: document({ servers: [server('pg1', 'n1')], ...synchronous(1) }),
     findings: [
-      'spec.replication.synchronous.number: a standby must have every commit, and there are none',
+      'spec.replication.synchronous.number: synchronous replication requires a standby, but none is eligible',
     ],
     hint: 'remove `replication.synchronous`',
   },
   {
-    name: 'each of the standbys, always',
+    name: 'all standbys synchronous with required durability',
     document: trio(synchronous(2, { durability: 'required' })),
     findings: [
-      'spec.replication.synchronous.number: each of the 2 standbys must have every commit: when one standby is away, all writes wait for it',
+      'spec.replication.synchronous.number: each of the 2 standbys must acknowledge every commit, so all writes block whenever a standby is unavailable',
     ],
     hint: 'durability: preferred',
   },
   {
-    name: 'the only standby, always',
+    name: 'a single standby with required durability',
     document: document(synchronous(1, { durability: 'required' })),
     findings: [
-      'spec.replication.synchronous.number: the only standby must have every commit: when one standby is away, all writes wait for it',
+      'spec.replication.synchronous.number: the only standby must acknowledge every commit, so all writes block whenever a standby is unavailable',
     ],
   },
   {
-    name: 'commits that wait for nobody, in other letters',
+    name: 'synchronous_commit off, with a mixed-case name',
     document: document(commits('Synchronous_Commit', false)),
     findings: [
-      'spec.postgres.parameters.Synchronous_Commit: commits do not wait for standbys: synchronous replication does not cover them, and a failover may lose them',
+      'spec.postgres.parameters.Synchronous_Commit: commits do not wait for standbys, so a failover may lose commits despite synchronous replication',
     ],
     hint: 'SET synchronous_commit = off',
   },
   {
-    name: 'commits that wait for this disk only',
+    name: 'synchronous_commit local',
     document: document(commits('synchronous_commit', 'local')),
     findings: [
-      'spec.postgres.parameters.synchronous_commit: commits do not wait for standbys: synchronous replication does not cover them, and a failover may lose them',
+      'spec.postgres.parameters.synchronous_commit: commits do not wait for standbys, so a failover may lose commits despite synchronous replication',
     ],
   },
   {
-    name: 'commits that wait for memory only',
+    name: 'synchronous_commit remote_write',
     document: document(commits('synchronous_commit', 'remote_write')),
     findings: [
-      'spec.postgres.parameters.synchronous_commit: commits wait until standbys have them in memory, not on disk: synchronous replication does not cover them, and a failover may lose them',
+      'spec.postgres.parameters.synchronous_commit: commits do not wait for standbys to flush WAL to disk, so a failover may lose commits despite synchronous replication',
     ],
   },
   {
-    name: 'commits that wait for more than they must',
+    name: 'synchronous_commit remote_apply',
     document: document(commits('synchronous_commit', 'remote_apply')),
     findings: [],
   },
   {
-    name: 'commits that wait for nobody, where nobody is waited for',
+    name: 'synchronous_commit off with asynchronous replication',
     document: withPostgres({ parameters: { synchronous_commit: 'off' } }),
     findings: [],
   },
@@ -826,39 +844,39 @@ const AVAILABILITY: readonly Row[] = [
     name: 'a priority for a server that does not exist',
     document: document({ failover: { priorities: { pg22: 10, other: 5, pg2: 1 } } }),
     findings: [
-      'spec.failover.priorities.other: there is no server "other"',
-      'spec.failover.priorities.pg22: there is no server "pg22"',
+      'spec.failover.priorities.other: unknown server "other"',
+      'spec.failover.priorities.pg22: unknown server "pg22"',
     ],
-    hint: 'name one of the servers: pg1, pg2',
+    hint: 'specify a declared server: pg1, pg2',
   },
   {
     name: 'a priority for a server that is misspelt',
     document: document({ failover: { priorities: { 'pg-2': 10 } } }),
-    findings: ['spec.failover.priorities.pg-2: there is no server "pg-2"'],
+    findings: ['spec.failover.priorities.pg-2: unknown server "pg-2"'],
     hint: 'did you mean `pg2`?',
   },
   {
-    name: 'nobody who may take over',
+    name: 'no failover candidate',
     document: trio({ failover: { priorities: { pg2: 0, pg3: 0 } } }),
     findings: [
-      'spec.failover.priorities: every standby has priority 0: nobody can take over when pg1 is gone',
+      'spec.failover.priorities: all standbys have priority 0, so none can be promoted automatically if pg1 fails',
     ],
   },
   {
-    name: 'somebody who may take over',
+    name: 'one failover candidate',
     document: trio({ failover: { priorities: { pg1: 0, pg3: 0 } } }),
     findings: [],
   },
   {
-    name: 'nobody who may take over, and nobody shall',
+    name: 'no failover candidate in manual mode',
     document: trio({ failover: { mode: 'manual', priorities: { pg2: 0, pg3: 0 } } }),
     findings: [],
   },
   {
-    name: 'a way back without a way there',
+    name: 'automatic failback without automatic failover',
     document: document({ failover: { mode: 'manual', failback: 'auto' } }),
     findings: [
-      'spec.failover.failback: without automatic failover there is nothing to move back: this has no effect',
+      'spec.failover.failback: automatic failback has no effect without automatic failover',
     ],
   },
 ];
@@ -867,7 +885,7 @@ describe('findings', () => {
   const [b2, b10] = [errorAt('b[2]', 'x', 'y'), errorAt('b[10]', 'x', 'y')];
   const warned = warningAt('a', 'x', 'y');
 
-  it('come once, errors first, in the order of the document', () =>
+  it('are deduplicated and sorted by severity and path', () =>
     expect(sortFindings([warned, b10, b2, { ...b10 }])).to.deep.equal([b2, b10, warned]));
 
   it('are two lines of text each', () =>
@@ -902,13 +920,13 @@ describe('checks', () => {
 
   // Without this check, the user's value would be accepted but silently ignored.
   for (const name of OWNED_PARAMETER_NAMES) {
-    it(`refuses ${name}, which pgswarm writes itself`, () => {
+    it(`rejects the managed parameter ${name}`, () => {
       const findings = checkSpec(withPostgres({ parameters: { [name]: 'x' } }));
       expect(hasErrors(findings)).to.equal(true);
     });
   }
 
-  it('knows one node by its hostname, its id and its labels', () => {
+  it('recognizes the same node by host name, ID and labels', () => {
     const id = '24ifsmvkjbyhk0a7xjf2q3v5d';
     const nodes = [
       node({ id, hostname: 'n1', labels: { rack: 'a' } }),
@@ -926,13 +944,13 @@ describe('checks', () => {
     ];
     const findings = checkSpec(document({ servers }), others, { nodes, networks: [] });
     expect(findings.map(({ path, message }) => `${path}: ${message}`)).to.deep.equal([
-      'spec.servers[1].port: port 5432 of node n1 belongs to server pg1',
-      'spec.servers[2].port: port 5432 of node n1 belongs to server pg1',
-      'spec.servers[3].port: port 5433 of node n2 belongs to server pg1 of cluster ledger',
+      'spec.servers[1].port: port 5432 on node n1 is already used by server pg1',
+      'spec.servers[2].port: port 5432 on node n1 is already used by server pg1',
+      'spec.servers[3].port: port 5433 on node n2 is already used by server pg1 of cluster ledger',
     ]);
   });
 
-  it('only warns of what does not keep a cluster from running', () => {
+  it('reports non-fatal problems as warnings', () => {
     const warned = document({
       network: { subnet: '8.8.8.0/24' },
       postgres: { version: 17, hba: ['hostssl all all all cert'] },
@@ -947,7 +965,7 @@ describe('checks', () => {
     ]);
   });
 
-  it('takes a document of which nothing is there', () => {
+  it('tolerates missing fields', () => {
     expect(checkSpec({})).to.deep.equal([]);
     const priorities = { pg7: 1 };
     expect(

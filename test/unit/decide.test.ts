@@ -92,7 +92,7 @@ function promised(protocol: number): Situation {
 
 function withPausedReplay(situation: Situation): Situation {
   const { postgres } = situation.observation.reports['pg2']!.report;
-  if (postgres.state !== 'standby') throw new Error('pg2 is no standby');
+  if (postgres.state !== 'standby') throw new Error('pg2 is not a standby');
   return withReport(situation, 'pg2', { postgres: { ...postgres, heldBy: 'it is paused' } });
 }
 const deleted = (situation: Situation, removeVolumes = false): Situation => ({
@@ -156,7 +156,7 @@ function onTheWay(rule: string): Situation {
     if (decide(now).rule === rule) return now;
     now = round(now).situation;
   }
-  throw new Error(`${rule} never decides on the way`);
+  throw new Error(`rule ${rule} never applied during cluster creation`);
 }
 
 const heard = onTheWay('initialise');
@@ -299,7 +299,7 @@ const ROOM: VolumeSpace = {
 const BROKEN: WindowReport = {
   timeline: 1,
   points: null,
-  because: 'nothing leads further',
+  because: 'later points are not recoverable',
   isDisturbed: true,
 };
 
@@ -347,44 +347,44 @@ const asPrimary = (restored: RestoreProgress | null): Partial<Report> => ({
 
 const RESTORES: readonly Case[] = [
   {
-    name: 'a point is asked for',
+    name: 'a restore is requested',
     situation: restoring({ wanted: ORDER }),
     rule: 'restore-look',
     because: /pg1 is verifying the backup and WAL needed to restore to 2026-01-01T00:00:00Z/,
   },
   {
-    name: 'the archive does not lead there',
+    name: 'the recovery target is unreachable',
     situation: restoring({ wanted: ORDER }, prospect(false, 'it is before the first backup')),
     rule: 'restore-refused',
     because: /before the first backup/,
   },
   {
-    name: 'the archive leads there',
+    name: 'the recovery target is reachable',
     situation: restoring({ wanted: ORDER }, prospect(true, 'from backup b1')),
     rule: 'restore-begin',
   },
   {
-    name: 'an answer to another question',
+    name: 'the report refers to a different request',
     situation: restoring({ wanted: ORDER }, prospect(true, 'from backup b1', 'r0')),
     rule: 'restore-look',
   },
   {
-    name: 'the primary is down because it is restored: that is no failover',
+    name: 'stopping the primary for a restore causes no failover',
     situation: restoring({ current: ORDER }, { postgres: stoppedReport('shut down') }),
     rule: 'restore-wait',
     because: /about to be restored/,
   },
   {
-    name: 'the point is reached: a person decides',
+    name: "the target was reached and awaits the user's decision",
     situation: restoring({ current: ORDER }, onCopy()),
     rule: 'restore-wait',
     because: /--accept/,
   },
   {
-    name: 'there is no more WAL before the point: nothing can be accepted',
+    name: 'a restore that missed its target cannot be accepted',
     situation: restoring({ current: ORDER, decision: 'accept' }, onCopy('ended')),
     rule: 'restore-wait',
-    because: /try another point/,
+    because: /choose a different recovery target/,
   },
   {
     name: 'accepted',
@@ -392,23 +392,23 @@ const RESTORES: readonly Case[] = [
     rule: 'restore-accept',
   },
   {
-    name: 'primary again, but what was set aside is still there',
+    name: 'promoted, but the original data is not yet deleted',
     situation: restoring({ current: ORDER, decision: 'accepted' }, asPrimary(COPY)),
     rule: 'restore-wait',
   },
   {
-    name: 'primary again, and nothing is set aside',
+    name: 'promoted, and the original data is deleted',
     situation: restoring({ current: ORDER, decision: 'accepted' }, asPrimary(null)),
     rule: 'restore-finish',
   },
   {
-    name: 'taken back, and on its way',
+    name: 'undo in progress',
     situation: restoring({ current: ORDER, decision: 'undo' }, asPrimary(COPY)),
     rule: 'restore-wait',
-    because: /goes back/,
+    because: /reverting to its original data/,
   },
   {
-    name: 'taken back, and there again',
+    name: 'undo complete',
     situation: restoring({ current: ORDER, decision: 'undo' }, asPrimary(null)),
     rule: 'restore-undone',
   },
@@ -418,7 +418,7 @@ const NO_CONTENTS = { collations: [], unlogged: { count: 0, names: [] }, slots: 
 
 function primaryOf({ observation }: Situation): PrimaryReport {
   const { postgres } = observation.reports['pg1']?.report ?? {};
-  if (postgres?.state !== 'primary') throw new Error('pg1 is no primary');
+  if (postgres?.state !== 'primary') throw new Error('pg1 is not a primary');
   return postgres;
 }
 
@@ -471,16 +471,16 @@ const CASES: readonly Case[] = [
       postgres: pair.observation.reports['pg1']!.report.postgres,
     }),
     rule: 'second-primary',
-    because: /pg2 accepts writes, but pg1 is the primary/,
+    because: /pg2 is accepting writes, but pg1 is the primary/,
   },
   {
-    name: 'the primary was taken out of the spec: its service stays',
+    name: 'the primary was removed from the spec',
     situation: withSpec(pair, { primary: 'pg2', servers: pair.record.spec.servers.slice(1) }),
     rule: 'primary-not-among-servers',
-    because: /pg1 is the primary, but not among the servers.*declare pg2/,
+    because: /pg1 is the primary but is missing from spec\.servers.*declare pg2/,
   },
   {
-    name: 'the same, and the primary does not report',
+    name: 'the primary was removed from the spec and is not reporting',
     situation: withSpec(withReport(pair, 'pg1', null), {
       primary: 'pg2',
       servers: pair.record.spec.servers.slice(1),
@@ -489,7 +489,7 @@ const CASES: readonly Case[] = [
   },
   { name: 'nothing in Swarm', situation: round(empty()).situation, rule: 'network-create' },
   {
-    name: 'the network has another subnet',
+    name: 'the network has a different subnet',
     situation: withSwarm(pair, {
       networks: [
         {
@@ -505,7 +505,7 @@ const CASES: readonly Case[] = [
     because: /10\.9\.9\.0\/24.*10\.0\.200\.0\/24/,
   },
   {
-    name: 'a subnet that another network has',
+    name: 'the subnet overlaps another network',
     situation: withSwarm(pair, {
       networks: [
         {
@@ -533,12 +533,12 @@ const CASES: readonly Case[] = [
     because: /n9/,
   },
   {
-    name: 'two servers that have come to one port of one node',
+    name: 'two servers resolve to the same node and port',
     situation: running({
       servers: [pair.record.spec.servers[0]!, { name: 'pg2', node: { id: 'id-n1' }, port: 5432 }],
     }),
     rule: 'port-shared',
-    because: /pg1 and pg2 both want port 5432 of n1/,
+    because: /pg1 and pg2 both use port 5432 on n1/,
   },
   {
     name: 'a service removed by hand',
@@ -557,39 +557,43 @@ const CASES: readonly Case[] = [
       })),
     }),
     rule: 'service-update',
-    because: /pg2 differs: replicas/,
+    because: /pg2 differs from the spec: replicas/,
   },
   {
-    name: 'a record that does not say yet which image the servers run',
+    name: 'the state record has no image yet',
     situation: { ...withoutImage(pair), image: 'pgswarm:newer' },
     rule: 'record-image',
     because: /^the servers run pgswarm:test/,
   },
   {
-    name: 'an operator with another image, outside of the window',
+    name: 'a new operator image outside the update window',
     situation: { ...withWindow(pair, '0 3 * * *'), image: 'pgswarm:newer' },
     rule: 'steady',
   },
   {
-    name: 'an operator with another image, within the window',
+    name: 'a new operator image within the update window',
     situation: { ...withWindow(pair, '0 0 * * *'), image: 'pgswarm:newer' },
     rule: 'upgrade-window',
-    because: /^pgswarm:newer is given to the servers/,
+    because: /^the update window is open and image pgswarm:newer is available/,
   },
   {
     name: 'a node that could not fetch the image from a registry',
     situation: unfetched(running({ image: 'r.example.com/pg:1' })),
     rule: 'image-again',
-    because: /^n2 of pg2 could not fetch/,
+    because: /^n2 could not pull the image for pg2/,
   },
   {
-    name: 'a service of no server',
+    name: 'an orphaned service',
     situation: withSwarm(pair, {
       services: [...services, { id: 'old', name: 'pgswarm-orders-pg9', version: 1, spec: {} }],
     }),
     rule: 'service-remove',
   },
-  { name: 'instances not heard', situation: withReport(heard, 'pg2', null), rule: 'await-servers' },
+  {
+    name: 'a server has not reported',
+    situation: withReport(heard, 'pg2', null),
+    rule: 'await-servers',
+  },
   { name: 'all volumes empty', situation: heard, rule: 'initialise' },
   {
     name: 'initdb under way',
@@ -597,7 +601,7 @@ const CASES: readonly Case[] = [
     rule: 'await-initialise',
   },
   {
-    name: 'the server on which initdb was under way is not in the spec any more',
+    name: 'the server running initdb was removed from the spec',
     situation: withSpec(withState(heard, { initialising: 'pg9' }), { primary: 'pg2' }),
     rule: 'initialise',
   },
@@ -608,50 +612,50 @@ const CASES: readonly Case[] = [
       volume: { kind: 'foreign', detail: 'it holds PG_VERSION' },
     }),
     rule: 'volume-unusable',
-    because: /pg2 on n2 is refused: it holds PG_VERSION/,
+    because: /could not use the data volume of pg2 on n2: it holds PG_VERSION/,
   },
   {
-    name: 'kept volumes, declared one is ahead',
+    name: 'retained volumes, declared primary ahead',
     situation: fresh('both'),
     rule: 'adopt-kept-volumes',
   },
   {
-    name: 'kept volumes, the other one is ahead',
+    name: 'retained volumes, other server ahead',
     situation: withSpec(fresh('both'), { primary: 'pg2' }),
     rule: 'kept-volumes-refused',
-    because: /pg1 has later data/,
+    because: /pg1 has newer data/,
   },
   {
-    name: 'kept volumes, the declared one was killed as primary and knows less than it has',
+    name: 'retained volumes, declared primary crashed with an outdated control file',
     situation: killed(fresh('both'), 'pg1', '0/3000000'),
     rule: 'adopt-kept-volumes',
   },
   {
-    name: 'kept volumes, the other one was killed as primary and may have more than it knows',
+    name: 'retained volumes, other server crashed as primary and may be ahead',
     situation: withSpec(killed(fresh('both'), 'pg1', '0/3000000'), { primary: 'pg2' }),
     rule: 'kept-volumes-refused',
     because:
-      /pg1 was primary and did not stop in order: it may have later data .* 0\/3000000 or later/,
+      /pg1 was the primary and did not shut down cleanly, so it may have newer data .* 0\/3000000 or later/,
   },
   {
-    name: 'kept volumes, and a copy in the place of the data that nobody has accepted',
+    name: 'retained volumes with an unaccepted restore',
     situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 3 }),
     rule: 'await-servers',
-    because: /^pg1 goes back from a restore that nobody has accepted to the data from before$/,
+    because: /^pg1 is reverting to its original data because a restore was never accepted$/,
   },
   {
-    name: 'kept volumes, and such a copy under an earlier version, which keeps it for now',
+    name: 'retained volumes with an unaccepted restore under an earlier version',
     situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 2 }),
     rule: 'adopt-kept-volumes',
   },
   {
-    name: 'kept volume on the standby only',
+    name: 'a retained volume on the standby only',
     situation: fresh('pg2'),
     rule: 'kept-volumes-refused',
-    because: /holds no data, but that of pg2 does/,
+    because: /has no data, but pg2 does/,
   },
   {
-    name: 'kept volume of another server',
+    name: 'a retained volume of another server',
     situation: withReport(fresh('pg1'), 'pg2', {
       volume: {
         kind: 'tagged',
@@ -663,7 +667,7 @@ const CASES: readonly Case[] = [
   },
   { name: 'a clone is complete', situation: onTheWay('record-volume'), rule: 'record-volume' },
   {
-    name: 'the data of a standby is gone, as a person says, and was there a moment ago',
+    name: "a reclone was requested after the standby's last report",
     situation: forgotten(pair, 'pg2'),
     rule: 'steady',
   },
@@ -677,7 +681,7 @@ const CASES: readonly Case[] = [
     because: /pgswarm\.orders\.pg2\.data on n2 is empty.*pgswarm reclone orders pg2/,
   },
   {
-    name: 'the primary is silent',
+    name: 'the primary is not reporting',
     situation: withReport(pair, 'pg1', null),
     rule: 'primary-silent',
   },
@@ -690,16 +694,17 @@ const CASES: readonly Case[] = [
       ],
     }),
     rule: 'upstream-passed-over',
-    because: /pg3 follows pg1 instead of pg2: pg2 has to stream for 20 s without a break first/,
+    because:
+      /pg3 is replicating from pg1 instead of pg2: pg2 must first stream for 20 s without interruption/,
   },
   {
-    name: 'the standby is silent',
+    name: 'the standby is not reporting',
     situation: withReport(pair, 'pg2', null),
     rule: 'standby-not-streaming',
     because: /pg2 on n2 has not/,
   },
   {
-    name: 'an archive that has failed for long',
+    name: 'archiving fails persistently',
     situation: withReport(pair, 'pg2', {
       archive: {
         ...ARCHIVE,
@@ -707,16 +712,16 @@ const CASES: readonly Case[] = [
         failure: {
           file: '000000010000000000000003',
           reason: 'ArchiveVolumeFull',
-          message: 'no room',
+          message: 'disk full',
           forMs: 20_000,
         },
       },
     }),
     rule: 'archive-failing',
-    because: /pg2 has archived nothing for 20s, 3 files are waiting: no room/,
+    because: /archiving on pg2 has been failing for 20s \(3 files are waiting\): disk full/,
   },
   {
-    name: 'a copy off site that does not go on',
+    name: 'off-site uploads are failing',
     situation: withReport(running({ archive: OFF_SITE }), 'pg2', {
       remote: {
         ...{ waiting: 3, behindMs: 90_000, backups: 1 },
@@ -727,20 +732,20 @@ const CASES: readonly Case[] = [
     because: /^off-site copying on pg2 has been failing for 90s: no entry$/,
   },
   {
-    name: 'an archive that fails for a moment',
+    name: 'archiving fails briefly',
     situation: withReport(pair, 'pg2', {
       archive: {
         ...ARCHIVE,
-        failure: { file: 'x', reason: 'ArchiveVolumeFull', message: 'no room', forMs: 14_999 },
+        failure: { file: 'x', reason: 'ArchiveVolumeFull', message: 'disk full', forMs: 14_999 },
       },
     }),
     rule: 'steady',
   },
   {
-    name: 'archiving is paused by a person',
+    name: 'archiving is paused',
     situation: withReport(pair, 'pg1', { archive: { ...ARCHIVE, pausedLeftMs: 60_000 } }),
     rule: 'archive-paused',
-    because: /archiving on pg1 is paused for 1m more/,
+    because: /archiving on pg1 is paused for another 1m/,
   },
   {
     name: 'a data volume is about to be full',
@@ -749,18 +754,18 @@ const CASES: readonly Case[] = [
     }),
     rule: 'data-volume-filling',
     because:
-      /^data volume pgswarm\.orders\.pg2\.data on n2: 300MB of 2GB are free, at this rate it is full in about 30m$/,
+      /^data volume pgswarm\.orders\.pg2\.data on n2: 300MB of 2GB free, full in about 30m at the current rate$/,
   },
   {
-    name: 'an archive volume is short of room',
+    name: 'an archive volume is low on disk space',
     situation: withReport(pair, 'pg1', {
       archive: { ...ARCHIVE, room: { ...ROOM, stage: 'short' } },
     }),
     rule: 'archive-volume-filling',
-    because: /^archive volume pgswarm\.orders\.pg1\.archive on n1: 300MB of 2GB are free$/,
+    because: /^archive volume pgswarm\.orders\.pg1\.archive on n1: 300MB of 2GB free$/,
   },
   {
-    name: 'the primary refuses writes for lack of room, and nobody else has more',
+    name: "the primary's disk is full, and no standby has more space",
     situation: withReport(pair, 'pg1', { dataVolume: { ...ROOM, stage: 'full' } }),
     rule: 'volume-full',
     because: /data on n1 is full/,
@@ -768,32 +773,33 @@ const CASES: readonly Case[] = [
   {
     name: 'the last backup has failed',
     situation: withState(pair, {
-      lastBackup: { id: 'b1', server: 'pg2', at: pair.now, problem: 'no room' },
+      lastBackup: { id: 'b1', server: 'pg2', at: pair.now, problem: 'disk full' },
     }),
     rule: 'backup-not-recent',
-    because: /no room; take one: pgswarm backup orders/,
+    because: /disk full; to take a backup, run: pgswarm backup orders/,
   },
   {
-    name: 'the time of a pause of the archive is over',
+    name: 'an archiving pause has expired',
     situation: withState(pair, { archivePauses: { pg1: { until: pair.now, by: 'ada' } } }),
     rule: 'archive-pause-over',
-    because: /on pg1$/,
+    because: /on pg1 has expired$/,
   },
   {
-    name: 'archiving is paused by a person who is known',
+    name: 'archiving was paused by a known user',
     situation: withReport(
       withState(pair, { archivePauses: { pg1: { until: '2126-01-01', by: 'ada' } } }),
       'pg1',
       { archive: { ...ARCHIVE, pausedLeftMs: 60_000 } },
     ),
     rule: 'archive-paused',
-    because: /pg1 is paused by ada for 1m more; end it: pgswarm archive resume orders/,
+    because:
+      /pg1 is paused by ada for another 1m; to resume now, run: pgswarm archive resume orders/,
   },
   {
-    name: 'no archive leads from a backup to all WAL since',
+    name: 'every archive has a gap in its recovery window',
     situation: withReport(pair, 'pg1', { archive: { ...ARCHIVE, window: BROKEN } }),
     rule: 'recovery-window-broken',
-    because: /nothing leads further; a new backup/,
+    because: /later points are not recoverable; to start a new window, take a backup/,
   },
   {
     name: 'one archive has a gap, and the other one has none',
@@ -805,13 +811,13 @@ const CASES: readonly Case[] = [
     rule: 'steady',
   },
   {
-    name: 'a backup is asked for: the standby takes it',
+    name: 'a requested backup runs on the standby',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
     rule: 'backup-begin',
     because: /pg2 can take backup 20260101T001000Z/,
   },
   {
-    name: 'a backup is asked for of a server that does not run',
+    name: 'a backup is requested on a stopped server',
     situation: withReport(
       withState(pair, { backup: { request: { ...REQUEST, server: 'pg2' }, begun: null } }),
       'pg2',
@@ -823,21 +829,21 @@ const CASES: readonly Case[] = [
     name: 'a schedule is new',
     situation: withSpec(pair, { backup: { ...pair.record.spec.backup, schedules: [SCHEDULE] } }),
     rule: 'schedules-follow',
-    because: /nightly, next at 2026-01-01T02:00:00.000Z/,
+    because: /nightly, next run 2026-01-01T02:00:00.000Z/,
   },
   { name: 'a schedule is due', situation: scheduled(pair), rule: 'schedule-due' },
   {
-    name: 'a schedule is due, and its server does not run',
+    name: 'a schedule is due on a stopped server',
     situation: withReport(scheduled(pair), 'pg2', {
       postgres: stoppedReport('shut down in recovery'),
     }),
     rule: 'standby-not-streaming',
   },
   {
-    name: 'a schedule is due, and nobody knows its server',
+    name: 'a schedule is due on an unknown server',
     situation: scheduled(pair, 'pg9'),
     rule: 'schedule-waits',
-    because: /nightly is due since 2026-01-01T00:00:00.000Z and waits for pg9/,
+    because: /nightly has been due since 2026-01-01T00:00:00.000Z and is waiting for pg9/,
   },
   {
     name: 'a backup is being taken',
@@ -845,18 +851,18 @@ const CASES: readonly Case[] = [
       backup: { id: 'b1', state: 'running', words: '40 % are written' },
     }),
     rule: 'backup-waits',
-    because: /pg2 takes backup b1: 40 % are written/,
+    because: /pg2 is taking backup b1: 40 % are written/,
   },
   {
-    name: 'what is said of an earlier backup ends no other one',
+    name: 'a report about an earlier backup is ignored',
     situation: withReport(withState(pair, { backup: TAKING }), 'pg2', {
       backup: { id: 'b0', state: 'done', words: '' },
     }),
     rule: 'backup-waits',
-    because: /it has not begun yet/,
+    because: /not started yet/,
   },
   {
-    name: 'a dump is to be loaded: the primary begins',
+    name: 'a requested load starts on the primary',
     situation: withState(pair, { load: { request: LOAD, begun: null } }),
     rule: 'load-begin',
     because: /pg1 can load database app from backup d1/,
@@ -865,7 +871,7 @@ const CASES: readonly Case[] = [
     name: 'a dump is being loaded',
     situation: withState(pair, { load: LOADING }),
     rule: 'load-waits',
-    because: /pg1 loads database app from backup d1: it has not begun yet/,
+    because: /pg1 is loading database app from backup d1: not started yet/,
   },
   {
     name: 'a dump has been loaded',
@@ -873,28 +879,28 @@ const CASES: readonly Case[] = [
       load: { id: LOAD.at, state: 'done', words: 'loaded' },
     }),
     rule: 'load-end',
-    because: /database app from backup d1 has been loaded on pg1/,
+    because: /loaded database app from backup d1 on pg1/,
   },
   {
     name: 'a backup has failed',
     situation: withReport(withState(pair, { backup: TAKING }), 'pg2', {
-      backup: { id: 'b1', state: 'failed', words: 'no room' },
+      backup: { id: 'b1', state: 'failed', words: 'disk full' },
     }),
     rule: 'backup-end',
-    because: /backup b1 on pg2 has failed: no room/,
+    because: /backup b1 on pg2 failed: disk full/,
   },
   ...RESTORES,
   {
-    name: 'a restore test is asked for: the standby makes it',
+    name: 'a requested drill runs on the standby',
     situation: withState(pair, { rehearsal: { request: DRILL, begun: null } }),
     rule: 'rehearsal-begin',
-    because: /pg2 can make a restore test/,
+    because: /pg2 can run a restore drill/,
   },
   ...[
     { name: 'time', point: { kind: 'time', time: '2026-01-01T00:00:02Z' } } as const,
     { name: 'WAL position', point: { kind: 'lsn', lsn: '0/1000200' } } as const,
   ].map(({ name, point }) => ({
-    name: `a preview of a ${name} before the standby’s only backup: the primary makes it`,
+    name: `a preview runs on the primary if its ${name} precedes the standby's only backup`,
     situation: withReport(
       withReport(
         withState(pair, {
@@ -910,32 +916,37 @@ const CASES: readonly Case[] = [
       { backups: [YOUNGER_BACKUP] },
     ),
     rule: 'rehearsal-begin',
-    because: /pg1 can make a preview/,
+    because: /pg1 can run a preview/,
   })),
   {
-    name: 'a restore test is asked for, and the standby has lost its backups: the primary makes it',
+    name: 'a drill runs on the primary if the standby has no backups',
     situation: withReport(withState(pair, { rehearsal: { request: DRILL, begun: null } }), 'pg1', {
       backups: [BACKUP],
     }),
     rule: 'rehearsal-begin',
-    because: /pg1 can make a restore test/,
+    because: /pg1 can run a restore drill/,
   },
   ...[
     {
       first: PROTOCOL,
       second: PROTOCOL,
       rule: 'rehearsal-begin',
-      who: /pg2 can make a restore test from off/,
+      who: /pg2 can run an off-site restore drill/,
     },
     {
       first: PROTOCOL,
       second: 8,
       rule: 'rehearsal-begin',
-      who: /pg1 can make a restore test from off/,
+      who: /pg1 can run an off-site restore drill/,
     },
-    { first: 8, second: 8, rule: 'rehearsal-waits', who: /from off site waits for a server/ },
+    {
+      first: 8,
+      second: 8,
+      rule: 'rehearsal-waits',
+      who: /off-site restore drill is waiting for a running server/,
+    },
   ].map(({ first, second, rule, who }) => ({
-    name: `a restore test from off site, with protocols ${first} and ${second}`,
+    name: `an off-site drill with protocols ${first} and ${second}`,
     situation: withReport(
       withReport(
         withState(pair, { rehearsal: { request: { ...DRILL, isRemote: true }, begun: null } }),
@@ -949,31 +960,31 @@ const CASES: readonly Case[] = [
     because: who,
   })),
   {
-    name: 'a restore test is under way',
+    name: 'a drill is running',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
       rehearsal: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null },
     }),
     rule: 'rehearsal-waits',
-    because: /a restore test on pg2: unpacking b1/,
+    because: /a restore drill on pg2: unpacking b1/,
   },
   {
-    name: 'a restore test has brought the data back',
+    name: 'a drill succeeded',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
       rehearsal: { id: 'r1', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-end',
-    because: /a restore test on pg2 has brought the data back in 4s of backup b1, up to 0\/4000000/,
+    because: /a restore drill on pg2 restored the data in 4s from backup b1, up to LSN 0\/4000000/,
   },
   {
-    name: 'what is said of an earlier restore test ends no other one',
+    name: 'a report about an earlier drill is ignored',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
       rehearsal: { id: 'r0', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-waits',
-    because: /it has not begun yet/,
+    because: /not started yet/,
   },
   {
-    name: 'a restore test was given up for something more important',
+    name: 'a drill was cancelled for higher-priority work',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
       rehearsal: {
         id: 'r1',
@@ -983,10 +994,10 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'rehearsal-again',
-    because: /a restore test on pg2 was given up: the server is to be stopped/,
+    because: /a restore drill on pg2 was aborted: the server is to be stopped/,
   },
   {
-    name: 'a preview is kept',
+    name: 'a preview is ready',
     situation: withReport(withState(pair, { rehearsal: rehearsing('preview') }), 'pg2', {
       rehearsal: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME },
     }),
@@ -994,17 +1005,17 @@ const CASES: readonly Case[] = [
     because: /a preview of the end of the WAL on pg2: restored/,
   },
   {
-    name: 'a preview is kept for two hours',
+    name: 'a preview expires after two hours',
     situation: withReport(
       withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T22:00:00.000Z') }),
       'pg2',
       { rehearsal: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME } },
     ),
     rule: 'rehearsal-end',
-    because: /a preview of the end of the WAL on pg2 is over/,
+    because: /a preview of the end of the WAL on pg2 has ended/,
   },
   {
-    name: 'a preview that took hours to restore is kept for two hours all the same',
+    name: "restore time does not count toward a preview's lifetime",
     situation: withReport(
       withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
       'pg2',
@@ -1022,7 +1033,7 @@ const CASES: readonly Case[] = [
     because: /a preview of the end of the WAL on pg2: restored/,
   },
   {
-    name: 'a preview is restored for as long as that takes',
+    name: 'a preview does not expire while it is being restored',
     situation: withReport(
       withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
       'pg2',
@@ -1032,49 +1043,48 @@ const CASES: readonly Case[] = [
     because: /a preview of the end of the WAL on pg2: unpacking b1/,
   },
   {
-    name: 'a preview is not over because a new leader has not heard of it yet',
+    name: 'a preview does not expire before a new leading operator receives a report',
     situation: withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
     rule: 'rehearsal-waits',
-    because: /it has not begun yet/,
+    because: /not started yet/,
   },
   {
-    name: 'restore tests are to be made by schedule',
+    name: 'a drill schedule is added',
     situation: withSpec(pair, { backup: { ...pair.record.spec.backup, drill: SUNDAYS } }),
     rule: 'drill-schedule',
-    because: /the next one at 2026-01-04T05:00:00.000Z/,
+    because: /next run 2026-01-04T05:00:00.000Z/,
   },
   {
-    name: 'a restore test is due',
+    name: 'a drill is due',
     situation: withState(
       withSpec(pair, { backup: { ...pair.record.spec.backup, drill: SUNDAYS } }),
       { drillSchedule: { ...SUNDAYS, nextDueAt: '2025-12-28T05:00:00.000Z', last: null } },
     ),
     rule: 'drill-due',
-    because: /a restore test is due since 2025-12-28T05:00:00.000Z/,
+    because: /a restore drill has been due since 2025-12-28T05:00:00.000Z/,
   },
   {
-    name: 'the last restore test has failed',
+    name: 'the last drill failed',
     situation: withState(pair, {
       lastDrill: { ...UNPROVEN, id: 'r1', server: 'pg2', at: '2026-01-01T00:00:00.000Z' },
     }),
     rule: 'drill-failed',
-    because:
-      /the last restore test, on pg2 at 2026-01-01T00:00:00.000Z, has failed: WAL is missing/,
+    because: /the last restore drill failed on pg2 at 2026-01-01T00:00:00.000Z: WAL is missing/,
   },
   {
-    name: 'a person keeps the standby stopped',
+    name: 'a user fenced the standby',
     situation: withState(pair, { fenced: ['pg2'] }),
     rule: 'fenced-server',
   },
   {
-    name: 'a person keeps the primary stopped: nobody takes over',
+    name: 'fencing the primary causes no failover',
     situation: withReport(withState(pair, { fenced: ['pg1'] }), 'pg1', {
       postgres: stoppedReport('shut down'),
     }),
     rule: 'primary-fenced',
   },
   {
-    name: 'a person wants a restart',
+    name: 'a user requested a restart',
     situation: withState(pair, { restart: { id: 'r1', servers: ['pg2', 'pg1'] } }),
     rule: 'restart-waits',
   },
@@ -1088,14 +1098,14 @@ const CASES: readonly Case[] = [
     rule: 'restart-next',
     because: /pg1 is next/,
   },
-  { name: 'another primary is declared', situation: asked, rule: 'switchover-begin' },
+  { name: 'the declared primary changed', situation: asked, rule: 'switchover-begin' },
   {
-    name: 'another primary is declared, but it is silent',
+    name: 'the switchover target is not reporting',
     situation: withReport(asked, 'pg2', null),
     rule: 'standby-not-streaming',
   },
   {
-    name: 'another primary is declared, but it lags',
+    name: 'the switchover target is lagging',
     situation: withReport(asked, 'pg2', {
       postgres: {
         ...pair.observation.reports['pg2']!.report.postgres,
@@ -1106,32 +1116,32 @@ const CASES: readonly Case[] = [
     because: /33554432 bytes behind/,
   },
   {
-    name: 'another primary is declared, but it replays nothing',
+    name: 'replay is paused on the switchover target',
     situation: withPausedReplay(asked),
     rule: 'switchover-refused',
-    because: /pg2 replays nothing: it is paused/,
+    because: /WAL replay on pg2 is blocked: it is paused/,
   },
   {
-    name: 'the CHECKPOINT is done, but the target replays nothing',
+    name: 'the checkpoint is complete, but replay is paused on the target',
     situation: withPausedReplay(checkpointing),
     rule: 'switchover-await-checkpoint',
   },
   {
-    name: 'the target replays nothing for too long before anything was stopped',
+    name: 'replay stays paused on the target before shutdown',
     situation: later(withPausedReplay(checkpointing), 10_001),
     rule: 'switchover-give-up',
-    because: /pg2 replays nothing: it is paused/,
+    because: /WAL replay on pg2 is blocked: it is paused/,
   },
   {
-    name: 'another primary is declared, and it has promised the present one to wait',
+    name: 'the target has an active promise to the primary',
     situation: promised(PROTOCOL_OF_HANDOVER),
     rule: 'switchover-begin',
   },
   {
-    name: 'another primary is declared, but it is of a version that keeps its promises to stopped ones',
+    name: "the target's version cannot release its promise early",
     situation: promised(PROTOCOL_OF_HANDOVER - 1),
     rule: 'switchover-refused',
-    because: /has promised the primary to wait: 20.0 s more/,
+    because: /cannot be promoted for another 20.0 s/,
   },
   {
     name: 'the certificate of the spec cannot be used',
@@ -1140,12 +1150,12 @@ const CASES: readonly Case[] = [
     because: /^pg2: it has no private key$/,
   },
   {
-    name: 'the same request was given up a moment ago',
+    name: 'the same switchover was recently abandoned',
     situation: withState(asked, {
       refusal: { generation: 2, to: 'pg2', because: 'it was slow', at: asked.now, attempts: 1 },
     }),
     rule: 'switchover-refused',
-    because: /it was slow; it is tried again at 2026-01-01T00:11:00/,
+    because: /it was slow; the switchover will be retried at 2026-01-01T00:11:00/,
   },
   {
     name: 'the CHECKPOINT is not done',
@@ -1157,13 +1167,13 @@ const CASES: readonly Case[] = [
     name: 'the CHECKPOINT is done, but the target is 2 MB behind',
     situation: behindBy2MB,
     rule: 'switchover-await-checkpoint',
-    because: /pg2 has to come closer to pg1/,
+    because: /waiting for pg2 to catch up with pg1/,
   },
   {
     name: 'the CHECKPOINT was done long ago, and the target has stayed 2 MB behind',
     situation: later(behindBy2MB, 300_001),
     rule: 'switchover-give-up',
-    because: /^pg2 has not come close enough to pg1 in five minutes: nothing was stopped/,
+    because: /^pg2 did not catch up with pg1 within five minutes; the primary was not stopped/,
   },
   {
     name: 'the CHECKPOINT has not ended in five minutes',
@@ -1172,17 +1182,17 @@ const CASES: readonly Case[] = [
     because: /^the CHECKPOINT took more than five minutes/,
   },
   {
-    name: 'the target is gone before anything was stopped',
+    name: 'the target fails before shutdown',
     situation: later(withReport(checkpointing, 'pg2', null), 10_001),
     rule: 'switchover-give-up',
   },
   {
-    name: 'the target is silent for a moment before anything was stopped',
+    name: 'the target briefly stops reporting before shutdown',
     situation: later(withReport(checkpointing, 'pg2', null), 9_999),
     rule: 'switchover-await-checkpoint',
   },
   {
-    name: 'a new leader has not heard the target yet',
+    name: 'a new leading operator has no report from the target yet',
     situation: {
       ...withReport(checkpointing, 'pg2', null),
       observation: {
@@ -1197,13 +1207,13 @@ const CASES: readonly Case[] = [
     name: 'on shared storage, and the new primary cannot copy the data for 11 s',
     situation: later(sharedUntaken, 11_000),
     rule: 'failover-begin',
-    because: /pg2 is lost: it cannot take the data over: no space/,
+    because: /pg2 is unavailable: could not take over the data on shared storage: no space/,
   },
   {
     name: 'on shared storage, and the new primary has its copy',
     situation: sharedTaken,
     rule: 'shared-data-taken',
-    because: /pg2 has copied the data from the folder of pg1/,
+    because: /pg2 has copied the data directory of pg1/,
   },
   {
     name: 'stopped, but the target lacks the last byte',
@@ -1237,10 +1247,10 @@ const CASES: readonly Case[] = [
       10_001,
     ),
     rule: 'switchover-undo',
-    because: /pg2 did not catch up within 10 s: pg1 goes on/,
+    because: /pg2 did not catch up within 10 s; pg1 remains the primary/,
   },
   {
-    name: 'the target has become one that is delayed on purpose, though it has replayed all of it',
+    name: 'the caught-up target has become a delayed standby',
     situation: withSpec(stopping, {
       servers: stopping.record.spec.servers.map((each) =>
         each.name === 'pg2'
@@ -1249,16 +1259,16 @@ const CASES: readonly Case[] = [
       ),
     }),
     rule: 'switchover-undo',
-    because: /^pg2 is delayed on purpose by now: pg1 goes on/,
+    because: /^pg2 has become a delayed standby; pg1 remains the primary/,
   },
   {
     name: 'the old primary crashed instead of stopping',
     situation: withReport(stopping, 'pg1', { postgres: stoppedReport('in production') }),
     rule: 'switchover-undo',
-    because: /did not stop in order \(in production\)/,
+    because: /did not shut down cleanly \(in production\)/,
   },
   {
-    name: 'named, not yet promoted',
+    name: 'promotion is pending',
     situation: withReport(promoting, 'pg2', {
       postgres: pair.observation.reports['pg2']!.report.postgres,
     }),
@@ -1266,7 +1276,7 @@ const CASES: readonly Case[] = [
   },
   { name: 'promoted', situation: promoting, rule: 'promotion-finish' },
   {
-    name: 'commits waited for the old primary, which streams by now',
+    name: 'the former primary is streaming and unblocks waiting commits',
     situation: withState(pair, {
       lastChange: {
         ...{ kind: 'switchover', from: 'pg2', to: 'pg1', writeGapMs: 700, lostBytes: 0 },
@@ -1274,7 +1284,7 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'promotion-answered',
-    because: /^pg1 answers commits$/,
+    because: /^pg1 is acknowledging commits$/,
   },
   { name: 'deleted', situation: deleted(pair), rule: 'delete-service', because: /pg1/ },
   {
@@ -1291,8 +1301,7 @@ const CASES: readonly Case[] = [
       nodes: pair.observation.swarm!.nodes.map((node) => ({ ...node, state: 'down' })),
     }),
     rule: 'delete-await-stop',
-    because:
-      /^pgswarm-orders-pg1 cannot be stopped, since n1 is down: .* docker node rm --force n1$/,
+    because: /^could not stop pgswarm-orders-pg1 because n1 is down; .* docker node rm --force n1$/,
   },
   {
     name: 'deleted with its volumes',
@@ -1315,10 +1324,10 @@ const CASES: readonly Case[] = [
     rule: 'delete-records',
   },
   {
-    name: 'a first primary whose database is not there yet',
+    name: 'the initial database does not exist yet',
     situation: withReport(pair, 'pg1', { postgres: { ...primaryOf(pair), isProvided: false } }),
     rule: 'await-database',
-    because: /^pg1 is making the database app and its owner app$/,
+    because: /^pg1 is creating the database app and its owner app$/,
   },
   {
     name: 'an image with another collation library',
@@ -1343,43 +1352,43 @@ const CASES: readonly Case[] = [
       declared: { isDone: true, problem: 'create extension "postgis"', passwordsChanged: [] },
     }),
     rule: 'databases-differ',
-    because: /^pg1 refuses create extension "postgis"$/,
+    because: /^reconciliation failed on pg1: create extension "postgis"$/,
   },
   {
-    name: 'the primary has not looked at a new database yet',
+    name: 'the primary has not reconciled a new database yet',
     situation: withReport(withMaps, 'pg1', {
       declared: { isDone: false, problem: null, passwordsChanged: [] },
     }),
     rule: 'databases-differ',
-    because: /^pg1 looks at the roles and databases$/,
+    because: /^pg1 is reconciling roles and databases$/,
   },
   {
-    name: 'the primary is too old for databases of the spec',
+    name: "the primary's version does not support declared databases",
     situation: withReport(withMaps, 'pg1', { protocol: 3 }),
     rule: 'databases-differ',
     because: /earlier version.*pgswarm upgrade orders$/,
   },
   {
-    name: 'all databases of the spec are there',
+    name: 'all declared databases exist',
     situation: withReport(withMaps, 'pg1', {
       declared: { isDone: true, problem: null, passwordsChanged: [] },
     }),
     rule: 'steady',
   },
   {
-    name: 'a subscription has a row that its publisher sends, too',
+    name: 'a subscription hits a duplicate key',
     situation: withReport(withSales, 'pg1', logicalOf('duplicate key')),
     rule: 'replication-of-tables',
-    because: /^the subscription sales stands still: duplicate key$/,
+    because: /^subscription sales is stalled: duplicate key$/,
   },
   {
-    name: 'the primary has not looked at a new subscription yet',
+    name: 'the primary has not reconciled a new subscription yet',
     situation: withReport(withSales, 'pg1', logicalOf(null, false)),
     rule: 'replication-of-tables',
-    because: /^pg1 looks at the publications and subscriptions$/,
+    because: /^pg1 is reconciling publications and subscriptions$/,
   },
   {
-    name: 'the slot of a subscription that the spec has no more cannot be dropped',
+    name: 'the slot of a removed subscription cannot be dropped',
     situation: withReport(pair, 'pg1', {
       logical: { isDone: true, problem: 'dropping the subscription sales', subscriptions: [] },
     }),
@@ -1387,13 +1396,13 @@ const CASES: readonly Case[] = [
     because: /dropping the subscription sales$/,
   },
   {
-    name: 'the primary is too old for subscriptions of the spec',
+    name: "the primary's version does not support declared subscriptions",
     situation: withReport(withSales, 'pg1', { protocol: 10 }),
     rule: 'replication-of-tables',
     because: /earlier version.*pgswarm upgrade orders$/,
   },
   {
-    name: 'a failover has lost changes that the publisher of a subscription does not send again',
+    name: 'a failover lost changes that the publisher will not resend',
     situation: withReport(
       withState(withSales, { losses: [{ ...SALES_LOST, subscriptions: [SALES_OID] }] }),
       'pg1',
@@ -1401,7 +1410,7 @@ const CASES: readonly Case[] = [
     ),
     rule: 'replication-of-tables',
     because:
-      /^the subscription sales may lack changes: pg2 may have confirmed .* unknown until pg2 rejoins.* in the database app: ALTER SUBSCRIPTION "sales" DISABLE; TRUNCATE them first, and then: DROP SUBSCRIPTION "sales"\./,
+      /^subscription sales may be missing changes: pg2 may have confirmed .* unknown until pg2 rejoins.* in database app: ALTER SUBSCRIPTION "sales" DISABLE; TRUNCATE them first, then run: DROP SUBSCRIPTION "sales"\./,
   },
   {
     name: 'the tables of a subscription were copied again after a loss',
@@ -1413,12 +1422,12 @@ const CASES: readonly Case[] = [
     rule: 'steady',
   },
   {
-    name: 'every subscription of the spec follows',
+    name: 'all declared subscriptions are replicating',
     situation: withReport(withSales, 'pg1', logicalOf(null)),
     rule: 'steady',
   },
   {
-    name: 'an old primary keeps much WAL for a logical slot',
+    name: 'a logical slot retains excessive WAL on a former primary',
     situation: withReport(pair, 'pg2', {
       dataVolume: { sizeBytes: 1e10, freeBytes: 5e9, fullInMs: null, stage: 'ample' },
       contents: {
@@ -1427,7 +1436,7 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'slot-left',
-    because: /^pg2 keeps 2GB of WAL for the logical replication slot feed/,
+    because: /^pg2 retains 2GB of WAL for the inactive logical replication slot feed/,
   },
   {
     name: 'a phase of a later version',
@@ -1435,7 +1444,7 @@ const CASES: readonly Case[] = [
       change: { ...promoting.state!.change!, phase: 'draining' as 'stopping' },
     }),
     rule: 'change-unknown',
-    because: /^a later pgswarm has begun a switchover from pg1 \(draining\)/,
+    because: /^a newer pgswarm version started a switchover from pg1 \(phase draining\)/,
   },
   { name: 'a healthy pair', situation: pair, rule: 'steady' },
 ];
@@ -1460,7 +1469,7 @@ describe('decide', () => {
     });
   }
 
-  it('has a case for every rule, and no two rules with one id', () => {
+  it('has a case for every rule, and unique rule IDs', () => {
     const ids = RULES.map(({ id }) => id);
     expect(new Set(ids).size).to.equal(ids.length);
     const own = RULES.filter(({ section }) => !ELSEWHERE.includes(section))
@@ -1470,7 +1479,7 @@ describe('decide', () => {
     expect(missing).to.deep.equal([]);
   });
 
-  it('raises a condition for what waits, even when another rule acts', () => {
+  it("reports a waiting rule's condition even if another rule acts", () => {
     const [pg1] = pair.record.spec.servers;
     const pg2 = { name: 'pg2', node: { hostname: 'n9' }, port: 5432 };
     const lost = withSwarm(withSpec(pair, { servers: [pg1!, pg2] }), { services: [] });
@@ -1490,20 +1499,20 @@ describe('decide', () => {
     expect(images).to.deep.equal(['pgswarm:none', ...new Set([pair.state!.image, pair.image])]);
   });
 
-  it('fetches an image again once for each leader, and says what a person can do', () => {
+  it('retries an image pull once per leading operator and gives a hint', () => {
     const lacking = unfetched(running({ image: 'r.example.com/pg:1' }));
     const { observation, nowMs } = lacking;
     const updates = { pg2: { atMs: nowMs - 60_000, bootId: null } };
     const { rule, findings } = decide({ ...lacking, observation: { ...observation, updates } });
     expect(rule).not.to.equal('image-again');
     expect(JSON.stringify(findings)).to.include(
-      'private: docker login r.example.com, then pgswarm install; without a registry: pgswarm image load r.example.com/pg:1',
+      'private registry, run docker login r.example.com, then pgswarm install; without a registry, run pgswarm image load r.example.com/pg:1',
     );
     // A registry login cannot help with an image that exists only locally.
     const local = decide(unfetched(pair));
     expect(local.rule).not.to.equal('image-again');
     expect(JSON.stringify(local.findings)).to.include(
-      'bring it to n2: pgswarm image load pgswarm:',
+      'to copy the image to n2, run: pgswarm image load pgswarm:',
     );
   });
 });

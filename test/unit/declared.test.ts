@@ -34,7 +34,7 @@ const CASES: readonly {
   readonly statements: readonly string[];
 }[] = [
   {
-    what: 'is made with all that it shall have',
+    what: 'is created with its memberships and settings',
     seen: undefined,
     statements: [
       'create role "shop" login connection limit 20',
@@ -44,19 +44,19 @@ const CASES: readonly {
       `alter role "shop" set pgswarm.given = '{"memberOf":["staff"],"settings":["search_path","statement_timeout"]}'`,
     ],
   },
-  { what: 'that is as declared needs nothing', seen: AS_DECLARED, statements: [] },
+  { what: 'that matches the spec is unchanged', seen: AS_DECLARED, statements: [] },
   {
-    what: 'gets back what somebody has changed',
+    what: 'is corrected after manual changes',
     seen: { ...AS_DECLARED, connectionLimit: -1, memberOf: [] },
     statements: ['alter role "shop" connection limit 20', 'grant "staff" to "shop"'],
   },
   {
-    what: 'that somebody has locked out stays so',
+    what: 'that a user set to NOLOGIN stays locked',
     seen: { ...AS_DECLARED, canLogin: false },
     statements: [],
   },
   {
-    what: 'loses what the spec has no more, and keeps what a person gave it',
+    what: 'loses removed grants and settings but keeps manual ones',
     role: { memberOf: [], settings: {} },
     seen: {
       ...AS_DECLARED,
@@ -71,7 +71,7 @@ const CASES: readonly {
     ],
   },
   {
-    what: 'was a group before it was declared',
+    what: 'that existed as a group is allowed to log in',
     role: { settings: {} },
     seen: { ...AS_DECLARED, canLogin: false, settings: [] },
     statements: [
@@ -80,7 +80,7 @@ const CASES: readonly {
     ],
   },
   {
-    what: 'has written a note of its own over that of pgswarm',
+    what: 'has a corrupted pgswarm.given setting repaired',
     role: { memberOf: [], settings: {} },
     seen: { ...AS_DECLARED, settings: ['pgswarm.given={"memberOf":5,"settings":[1,"work_mem"]}'] },
     statements: [`alter role "shop" set pgswarm.given = '{"memberOf":[],"settings":[]}'`],
@@ -93,7 +93,7 @@ const CASES: readonly {
   },
 ];
 
-describe('roles and databases of the spec', () => {
+describe('declared roles and databases', () => {
   for (const { what, role, seen, statements } of CASES) {
     it(`a role ${what}`, () => {
       const wanted = { ...ROLE, ...role };
@@ -103,7 +103,7 @@ describe('roles and databases of the spec', () => {
     });
   }
 
-  it('makes a database, and corrects its owner and its limit', () => {
+  it('creates a database and corrects its owner and connection limit', () => {
     const database = { name: 'shop', owner: 'shop', connectionLimit: -1, extensions: ['citext'] };
     expect(databaseStatements(database, undefined)).to.deep.equal([
       'create database "shop" owner "shop" connection limit -1',
@@ -122,7 +122,7 @@ describe('roles and databases of the spec', () => {
     expect(extensionStatements(database, [{ name: 'citext', version: '1.6' }])).to.deep.equal([]);
   });
 
-  it('gives a database its settings, and takes back only what it has given', () => {
+  it('applies database settings and resets only those that pgswarm set', () => {
     const database = { name: 'logs', owner: 'shop', connectionLimit: -1, extensions: [] };
     const seen = { ...database, locale: 'C', settings: ['work_mem=64MB'] };
     const settings = { Synchronous_Commit: 'local' };
@@ -141,7 +141,7 @@ describe('roles and databases of the spec', () => {
     ]);
   });
 
-  it('refuses names that are taken, and roles that lead out of the database', () => {
+  it('rejects reserved names, duplicates and privileged memberships', () => {
     const found = checkDeclared({
       postgres: { owner: 'shop', database: 'orders' },
       roles: [
@@ -154,13 +154,13 @@ describe('roles and databases of the spec', () => {
       databases: [{ name: 'orders', owner: 'staff' }, { name: 'template1' }, { name: 'shop' }],
     });
     expect(found.map(({ path, message }) => `${path}: ${message}`)).to.deep.equal([
-      'spec.roles[0].name: "shop" is declared by `spec.postgres.owner`',
-      'spec.roles[1].name: "postgres" belongs to PostgreSQL or pgswarm',
-      'spec.roles[3].name: "reports" is there already',
-      'spec.roles[4].name: "pgswarm_replication" belongs to PostgreSQL or pgswarm',
-      'spec.databases[1].name: "template1" belongs to PostgreSQL or pgswarm',
+      'spec.roles[0].name: role "shop" is already declared by `spec.postgres.owner`',
+      'spec.roles[1].name: the name "postgres" is reserved by PostgreSQL or pgswarm',
+      'spec.roles[3].name: "reports" is declared more than once',
+      'spec.roles[4].name: the name "pgswarm_replication" is reserved by PostgreSQL or pgswarm',
+      'spec.databases[1].name: the name "template1" is reserved by PostgreSQL or pgswarm',
       'spec.databases[0].owner: the owner of "orders" is declared by `spec.postgres.owner`',
-      'spec.roles[2].memberOf[1]: pg_execute_server_program may do more in the servers than a role of the spec',
+      'spec.roles[2].memberOf[1]: membership in pg_execute_server_program is too privileged to be granted in a cluster file',
     ]);
   });
 });

@@ -3,7 +3,7 @@ import { parameterText, withDefaults } from '../../src/core/spec/defaults';
 import { document, server, withPostgres } from '../support/documents';
 
 describe('defaults', () => {
-  it('fill in everything that is left out', () => {
+  it('fill in all omitted fields', () => {
     expect(withDefaults(document())).to.deep.equal({
       cluster: 'orders',
       image: null,
@@ -37,7 +37,7 @@ describe('defaults', () => {
     });
   });
 
-  it('make a server late that is fed from the archive or delayed, and no other one', () => {
+  it('mark only archive-fed servers and those with an apply delay as delayed', () => {
     const { servers } = withDefaults(
       document({
         servers: [
@@ -54,7 +54,7 @@ describe('defaults', () => {
     ]);
   });
 
-  it('leave alone what is given, also where only a part of a group is', () => {
+  it('preserve explicit values in partially specified sections', () => {
     const spec = withDefaults(
       document({
         image: 'mine:17',
@@ -79,7 +79,7 @@ describe('defaults', () => {
     });
   });
 
-  it('know what a schedule does not say', () => {
+  it('fill in omitted schedule fields', () => {
     const { backup } = withDefaults(
       document({
         backup: {
@@ -105,7 +105,7 @@ describe('defaults', () => {
     expect(dump).to.deep.include({ method: 'dump', server: 'pg2', suspend: true });
   });
 
-  it('say of the containers what the file says, and nothing else', () => {
+  it('include only the declared container settings', () => {
     const spec = withDefaults(
       document({
         resources: { limits: { memory: '1GB' } },
@@ -136,7 +136,7 @@ describe('defaults', () => {
     ]);
   });
 
-  it('keep the one way in which a node is chosen', () => {
+  it('preserve the node selector', () => {
     const servers = [
       { name: 'pg1', node: { labels: { rack: 'b', disk: 'fast' } } },
       { name: 'pg2', node: { id: '24ifsmvkjbyhk0a7xjf2q3v5d' } },
@@ -159,7 +159,7 @@ describe('defaults', () => {
       expect(parameterText(value)).to.equal(text));
   }
 
-  it('write the parameters in one order', () => {
+  it('sort parameters by name', () => {
     const spec = withDefaults(withPostgres({ parameters: { work_mem: '4MB', jit: false } }));
     expect(Object.entries(spec.postgres.parameters)).to.deep.equal([
       ['jit', 'off'],

@@ -29,50 +29,56 @@ const TEXTS = [
   {
     name: 'nothing',
     text: '',
-    findings: ['orders.yaml: the file is empty → write one PostgresCluster, as in examples/'],
+    findings: [
+      'orders.yaml: the file is empty → define a PostgresCluster; see examples/ for sample files',
+    ],
   },
   {
     name: 'comments only',
     text: '# later\n---\n',
-    findings: ['orders.yaml: the file is empty → write one PostgresCluster, as in examples/'],
+    findings: [
+      'orders.yaml: the file is empty → define a PostgresCluster; see examples/ for sample files',
+    ],
   },
   {
     name: 'two documents',
     text: `${HEAD}---\n${HEAD}`,
-    findings: ['orders.yaml: the file holds 2 documents → write each cluster in a file of its own'],
+    findings: [
+      'orders.yaml: the file contains 2 YAML documents, but only one is allowed → put each cluster in a separate file',
+    ],
   },
   {
     name: 'not YAML',
     text: `${HEAD}spec:\n  primary: pg1\n   servers: []\n`,
     findings: [
-      'orders.yaml:6:11: not YAML: bad indentation of a mapping entry → look at this line: "servers: []"',
+      'orders.yaml:6:11: invalid YAML: bad indentation of a mapping entry → check this line: "servers: []"',
     ],
   },
   ...[
     [
-      'no space behind a colon',
+      'no space after a colon',
       ['spec:', '  postgres:', '    version:17', '    parameters: {}'],
-      'orders.yaml:6:13: not YAML: there is no space behind the colon of version → write "version: 17"',
+      'orders.yaml:6:13: invalid YAML: a space is missing after "version:" → change the field to "version: 17"',
     ],
     [
       'a no-break space',
       ['spec:', '  primary:\u00a0 pg1', '  servers: []'],
-      'orders.yaml:5:11: not YAML: there is a character that only looks like a space (U+00A0) → type an ordinary space in its place',
+      'orders.yaml:5:11: invalid YAML: the line contains a Unicode space character (U+00A0) that YAML does not treat as whitespace → replace the character with an ordinary space',
     ],
     [
       'a schedule that begins with @',
       ['spec:', '  schedule: @daily'],
-      'orders.yaml:5:13: not YAML: a value that begins with @ needs quotation marks → write "schedule: \'@daily\'"',
+      'orders.yaml:5:13: invalid YAML: a value that begins with @ must be quoted → change the field to "schedule: \'@daily\'"',
     ],
     [
       'a schedule that begins with *',
       ['spec:', '  schedule: */15 * * * *'],
-      'orders.yaml:5:13: not YAML: a value that begins with * needs quotation marks → write "schedule: \'*/15 * * * *\'"',
+      'orders.yaml:5:13: invalid YAML: a value that begins with * must be quoted → change the field to "schedule: \'*/15 * * * *\'"',
     ],
     [
-      'quotation marks around a part, as in postgresql.conf',
+      'a partially quoted value, as in postgresql.conf',
       ['spec:', '  search_path: "$user", public'],
-      'orders.yaml:5:16: not YAML: there is more behind the quotation marks: they must hold the whole value → write "search_path: \'\\"$user\\", public\'"',
+      'orders.yaml:5:16: invalid YAML: unexpected text after the closing quotation mark; the entire value must be quoted → change the field to "search_path: \'\\"$user\\", public\'"',
     ],
   ].map(([name, lines, finding]) => ({
     name: name as string,
@@ -80,28 +86,32 @@ const TEXTS = [
     findings: [finding as string],
   })),
   {
-    name: 'a key twice',
+    name: 'a duplicate key',
     text: `${HEAD}kind: x\n`,
-    findings: ['orders.yaml:4:1: not YAML: duplicated mapping key → look at this line: "kind: x"'],
+    findings: [
+      'orders.yaml:4:1: invalid YAML: duplicated mapping key → check this line: "kind: x"',
+    ],
   },
   {
     name: 'a list',
     text: '- a\n',
     findings: [
-      'orders.yaml: the file holds a list, and not a mapping → begin with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
+      'orders.yaml: the file must contain a YAML mapping, but contains a list → start the file with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
     ],
   },
   {
-    name: 'a word',
+    name: 'a scalar',
     text: 'orders\n',
     findings: [
-      'orders.yaml: the file holds a single value, and not a mapping → begin with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
+      'orders.yaml: the file must contain a YAML mapping, but contains a single value → start the file with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
     ],
   },
   {
-    name: 'an alias that stands for itself',
+    name: 'a recursive alias',
     text: 'a: &a [*a]\n',
-    findings: ['orders.yaml: its aliases stand for too much → write the values themselves'],
+    findings: [
+      'orders.yaml: the document is too large after expanding YAML aliases → replace the aliases with explicit values',
+    ],
   },
   {
     name: 'aliases of aliases',
@@ -114,7 +124,9 @@ const TEXTS = [
             .join(', ')}]`,
       ),
     ].join('\n'),
-    findings: ['orders.yaml: its aliases stand for too much → write the values themselves'],
+    findings: [
+      'orders.yaml: the document is too large after expanding YAML aliases → replace the aliases with explicit values',
+    ],
   },
   {
     name: 'a chain of aliases, each a level deeper',
@@ -122,56 +134,56 @@ const TEXTS = [
       'a0: &a0 [x]',
       ...Array.from({ length: 101 }, (_, n) => `a${n + 1}: &a${n + 1} [*a${n}]`),
     ].join('\n'),
-    message: 'orders.yaml:102:15: not YAML: aliases exceeded maxAliases (100)',
+    message: 'orders.yaml:102:15: invalid YAML: aliases exceeded maxAliases (100)',
   },
   {
-    name: 'a label whose name Swarm cannot look for',
+    name: 'an invalid label name',
     text: `${HEAD}${SPEC.replace('hostname: n1', 'labels: { "rack=b": c }')}`,
     findings: [
-      'spec.servers[0].node.labels["rack=b"]: "rack=b" is not a name of a label → write it without `=` and spaces: `rack: b`',
+      'spec.servers[0].node.labels["rack=b"]: "rack=b" is not a valid label name → use a name without `=` or spaces, for example `rack: b`',
     ],
   },
   {
-    name: 'too deep a nesting',
+    name: 'excessive nesting',
     text: `${'['.repeat(60)}${']'.repeat(60)}`,
-    message: 'orders.yaml:1:50: not YAML: nesting exceeded maxDepth (50)',
+    message: 'orders.yaml:1:50: invalid YAML: nesting exceeded maxDepth (50)',
   },
   {
     name: 'a tag',
     text: 'a: !!js/function x\n',
-    message: 'orders.yaml:1:4: not YAML: unknown scalar tag !<tag:yaml.org,2002:js/function>',
+    message: 'orders.yaml:1:4: invalid YAML: unknown scalar tag !<tag:yaml.org,2002:js/function>',
   },
   {
-    name: 'another kind of the design',
+    name: 'a known but unsupported kind',
     text: 'apiVersion: pgswarm.dev/v1\nkind: ScheduledBackup\nspec: { x: 1 }\n',
     findings: [
-      'kind: ScheduledBackup is not part of this version → write it under spec.backup.schedules of the PostgresCluster',
+      'kind: the kind ScheduledBackup is not supported by this version of pgswarm → define the schedule under spec.backup.schedules in the PostgresCluster',
     ],
   },
   {
-    name: 'a kind of somebody else',
+    name: 'an unknown kind',
     text: 'apiVersion: apps/v1\nkind: Deployment\n',
-    findings: ['kind: there is no kind "Deployment" → write `kind: PostgresCluster`'],
+    findings: ['kind: unknown kind "Deployment" → use `kind: PostgresCluster`'],
   },
   {
-    name: 'an apiVersion that is not ours and a kind that is misspelt',
+    name: 'a wrong apiVersion and a misspelled kind',
     text: `apiVersion: pgswarm.dev/v2\nkind: PostgressCluster\nmetadata: { name: a }\n${SPEC}`,
     findings: [
-      'apiVersion: "pgswarm.dev/v2" is not possible here → write pgswarm.dev/v1',
-      'kind: "PostgressCluster" is not possible here → write PostgresCluster',
+      'apiVersion: invalid value "pgswarm.dev/v2" → use pgswarm.dev/v1',
+      'kind: invalid value "PostgressCluster" → use PostgresCluster',
     ],
   },
   {
     name: 'everything missing',
     text: 'kind: PostgresCluster\n',
     findings: [
-      'apiVersion: this field is required → add it, such as `apiVersion: pgswarm.dev/v1` (Version of this format)',
-      "metadata: this field is required → add it (The cluster's identity)",
-      'spec: this field is required → add it (What the cluster shall be)',
+      'apiVersion: this field is required → add the field, for example `apiVersion: pgswarm.dev/v1` (Version of the file format)',
+      'metadata: this field is required → add the field (Metadata that identifies the cluster)',
+      'spec: this field is required → add the field (Desired configuration of the cluster)',
     ],
   },
   {
-    name: 'schedules with a mistake each',
+    name: 'invalid schedules',
     text: `${HEAD}${SPEC}  backup:
     drill: { remote: true }
     retention: { keep: 0, maxAge: 7 }
@@ -182,116 +194,116 @@ const TEXTS = [
       - { name: c, schedule: "@daily", method: snapshot, incremental: true }
 `,
     findings: [
-      'spec.backup.drill.remote: there is no copy off site: the file names no place for it → write `archive.remote`, or `remote: false`',
-      'spec.backup.retention.keep: must be 1 or more → use a larger number',
-      'spec.backup.retention.maxAge: "7" is not a duration: the unit is missing → write a number and one of ms, s, m, h, d: 500ms, 5s, 2m, 1h, 14d',
-      'spec.backup.schedules[0].schedule: "0 0 2 * * *" is not a schedule: it has 6 fields instead of 5: minute, hour, day of the month, month, day of the week → write it as in a crontab: "0 2 * * *" is every night at two',
-      'spec.backup.schedules[0].timeZone: there is no time zone "Mars/Olympus" → use an IANA name, such as Europe/Berlin or UTC',
-      'spec.backup.schedules[1].incremental: a dump is never incremental → remove it, or write `method: base`',
-      'spec.backup.schedules[1].name: there is a schedule a already, at spec.backup.schedules[0] → give each schedule a name of its own',
-      'spec.backup.schedules[1].server: there is no server "pg7" → name one of the servers (pg1), or remove it',
-      'spec.backup.schedules[2].name: "B" is not a name → use small letters, digits and `-`, at most 30 characters, such as pg1',
-      'spec.backup.schedules[3].incremental: a snapshot is never incremental → remove it, or write `method: base`',
-      'spec.backup.schedules[2].incremental: WAL is not summarized, so every one of these backups will be full → write `summarize_wal: on` under spec.postgres.parameters',
+      'spec.backup.drill.remote: an off-site restore drill requires an off-site destination → configure `archive.remote`, or set `remote: false`',
+      'spec.backup.retention.keep: must be at least 1 → use a larger number',
+      'spec.backup.retention.maxAge: invalid duration "7": the unit is missing → use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
+      'spec.backup.schedules[0].schedule: invalid schedule "0 0 2 * * *": expected 5 fields (minute, hour, day of month, month, day of week), but found 6 → use a cron expression, such as "0 2 * * *" for daily at 02:00',
+      'spec.backup.schedules[0].timeZone: unknown time zone "Mars/Olympus" → use an IANA name, such as Europe/Berlin or UTC',
+      'spec.backup.schedules[1].incremental: a dump cannot be incremental → remove this field, or set `method: base`',
+      'spec.backup.schedules[1].name: schedule a is already declared at spec.backup.schedules[0] → give each schedule a unique name',
+      'spec.backup.schedules[1].server: unknown server "pg7" → specify a declared server (pg1), or remove this field',
+      'spec.backup.schedules[2].name: "B" is not a valid name → use up to 30 lowercase letters, digits and hyphens, for example pg1',
+      'spec.backup.schedules[3].incremental: a snapshot cannot be incremental → remove this field, or set `method: base`',
+      'spec.backup.schedules[2].incremental: WAL summarization is disabled, so this schedule will take full backups → set `summarize_wal: on` under spec.postgres.parameters',
     ],
   },
   {
     name: 'a field that is misspelt, and one that is unknown',
     text: `${HEAD}${SPEC}  zzzzzz: 1\n  fail-over: {}\n`,
     findings: [
-      'spec.fail-over: there is no field "fail-over" here → did you mean `failover`?',
-      'spec.zzzzzz: there is no field "zzzzzz" here → known here: image, postgres, roles, databases, publications, subscriptions, network, primary, servers, sharedStorage, endpoint, tls, bootstrap, replication, switchover, update, failover, archive, resources, ulimits, logging, deletionPolicy, backup',
+      'spec.fail-over: unknown field "fail-over" → did you mean `failover`?',
+      'spec.zzzzzz: unknown field "zzzzzz" → valid fields are: image, postgres, roles, databases, publications, subscriptions, network, primary, servers, sharedStorage, endpoint, tls, bootstrap, replication, switchover, update, failover, archive, resources, ulimits, logging, deletionPolicy, backup',
     ],
   },
   {
-    name: 'a prototype for a field',
+    name: 'JavaScript prototype properties as field names',
     text: `${HEAD}${SPEC}  __proto__: { primary: pg2 }\n  constructor: 1\n`,
     messages: [
-      'spec.__proto__: there is no field "__proto__" here',
-      'spec.constructor: there is no field "constructor" here',
+      'spec.__proto__: unknown field "__proto__"',
+      'spec.constructor: unknown field "constructor"',
     ],
   },
   {
-    name: 'a node chosen twice, and one not at all: one finding each',
+    name: 'ambiguous and empty node selectors',
     text: `${HEAD}${SPEC}    - { name: pg2, node: { hostname: n2, labels: { rack: b } } }\n    - { name: pg3, node: {} }\n`,
     findings: [
-      'spec.servers[1].node: the node is chosen 2 times: hostname, labels → keep exactly one of `hostname`, `id` and `labels`',
-      'spec.servers[2].node: no node is chosen → keep exactly one of `hostname`, `id` and `labels`',
+      'spec.servers[1].node: the node is specified in 2 different ways: hostname, labels → specify exactly one of `hostname`, `id` and `labels`',
+      'spec.servers[2].node: no node is specified → specify exactly one of `hostname`, `id` and `labels`',
     ],
   },
   {
-    name: 'numbers and texts in each other’s place',
+    name: 'strings in place of numbers, and vice versa',
     text: `${HEAD}${SPEC.replace('17', '"17"')}    - { name: 2, node: { labels: { rack: 2 } }, port: '5432' }\n  switchover: { maxLag: 16, timeout: true }\n`,
     findings: [
-      'spec.postgres.version: must be a whole number, and is a text → write it without quotation marks: 17',
-      'spec.servers[1].port: must be a whole number, and is a text → write it without quotation marks: 5432',
-      'spec.switchover.maxLag: "16" is not a size: the unit is missing → write a number and one of B, kB, MB, GB, TB (units of 1024, as in PostgreSQL): 16MB, 1GB',
-      'spec.switchover.timeout: "true" is not a duration → write a number and one of ms, s, m, h, d: 500ms, 5s, 2m, 1h, 14d',
+      'spec.postgres.version: expected an integer, but found a string → remove the quotation marks around 17',
+      'spec.servers[1].port: expected an integer, but found a string → remove the quotation marks around 5432',
+      'spec.switchover.maxLag: invalid size "16": the unit is missing → use a number followed by B, kB, MB, GB or TB (multiples of 1024, as in PostgreSQL), such as 16MB',
+      'spec.switchover.timeout: invalid duration "true" → use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
     ],
   },
   {
     name: 'values that are left empty',
     text: `${HEAD}${SPEC.replace('primary: pg1', 'primary:')}    -\n`,
     findings: [
-      'spec.primary: there is no value → write one, such as `pg1`, or remove it',
-      'spec.servers[1]: there is no value → write one, or remove it',
+      'spec.primary: the field has no value → specify a value, such as `pg1`, or remove the field',
+      'spec.servers[1]: the field has no value → specify a value, or remove the field',
     ],
   },
   {
-    name: 'names that are none',
+    name: 'invalid names',
     text: `${HEAD.replace('orders', 'Or_ders')}${SPEC}    - { name: pg_2, node: { hostname: 'n 2' }, port: 70000 }\n`,
     messages: [
-      'metadata.name: "Or_ders" is not a name',
-      'spec.servers[1].name: "pg_2" is not a name',
-      'spec.servers[1].node.hostname: "n 2" is not a hostname',
-      'spec.servers[1].port: must be 65535 or less',
+      'metadata.name: "Or_ders" is not a valid name',
+      'spec.servers[1].name: "pg_2" is not a valid name',
+      'spec.servers[1].node.hostname: "n 2" is not a valid hostname',
+      'spec.servers[1].port: must be at most 65535',
     ],
   },
   {
-    name: 'a version that is not there yet',
+    name: 'an unsupported version',
     text: `${HEAD}${SPEC.replace('17', '19')}`,
-    findings: ['spec.postgres.version: "19" is not possible here → write 15 or 16 or 17 or 18'],
+    findings: ['spec.postgres.version: invalid value "19" → use 15 or 16 or 17 or 18'],
   },
   {
-    name: 'faults of fields and between fields, at once',
+    name: 'schema and consistency errors together',
     text: `${HEAD}${SPEC.replace('primary: pg1', 'primary: pg7').replace('200.0', '200.9')}  switchover: []\n`,
     messages: [
-      'spec.network.subnet: "10.0.200.9/24" is an address inside a subnet, not the subnet',
-      'spec.primary: there is no server "pg7"',
-      'spec.switchover: must be a mapping (`name: value` lines), and is a list (lines that begin with `-`)',
+      'spec.network.subnet: invalid IPv4 subnet "10.0.200.9/24": the address has host bits set',
+      'spec.primary: unknown server "pg7"',
+      'spec.switchover: expected a mapping (`name: value` lines), but found a list (lines that begin with `-`)',
     ],
   },
   {
-    name: 'how standbys follow and who takes over, in wrong words',
+    name: 'invalid replication and failover settings',
     text: `${HEAD}${SPEC}  replication: { synchronous: { mode: quorum, durability: always } }\n  failover: { failback: later, delay: 5, priorities: { pg1: 1.5 } }\n`,
     findings: [
-      'spec.failover.delay: "5" is not a duration: the unit is missing → write a number and one of ms, s, m, h, d: 500ms, 5s, 2m, 1h, 14d',
-      'spec.failover.failback: "later" is not possible here → write hold or auto or adopt',
-      'spec.failover.priorities.pg1: must be a whole number, and is a number → write a whole number',
-      'spec.replication.synchronous.durability: "always" is not possible here → write required or preferred',
-      'spec.replication.synchronous.mode: "quorum" is not possible here → write any or first',
-      'spec.replication.synchronous.number: this field is required → add it, such as `number: 1` (How many standbys must have a commit before it is acknowledged)',
+      'spec.failover.delay: invalid duration "5": the unit is missing → use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
+      'spec.failover.failback: invalid value "later" → use hold or auto or adopt',
+      'spec.failover.priorities.pg1: expected an integer, but found the number 1.5 → specify an integer',
+      'spec.replication.synchronous.durability: invalid value "always" → use required or preferred',
+      'spec.replication.synchronous.mode: invalid value "quorum" → use any or first',
+      'spec.replication.synchronous.number: this field is required → add the field, for example `number: 1` (Number of standbys that must confirm a commit before it is acknowledged)',
     ],
   },
   {
     name: 'parameters that PostgreSQL would refuse',
     text: `${HEAD}${SPEC.replace('17 }', '17, parameters: { work_men: 8MB, shared_buffers: 64mb, checkpoint_timeout: 5m, huge_pages: maybe, jit: perhaps, max_connections: 10MB, port: x, autovacuum_naptime: 0, io_method: sync } }')}`,
     findings: [
-      'spec.postgres.parameters.autovacuum_naptime: autovacuum_naptime "0" is out of range → write a value from 1s to 2147483s',
-      'spec.postgres.parameters.checkpoint_timeout: checkpoint_timeout "5m": PostgreSQL does not know the unit m → write 5min',
-      'spec.postgres.parameters.huge_pages: huge_pages cannot be "maybe" → write one of off, on, try',
-      'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove it: only PostgreSQL 18 has it',
-      'spec.postgres.parameters.jit: jit is on or off → write on or off',
-      'spec.postgres.parameters.max_connections: max_connections "10MB": it has no unit → write 10',
-      'spec.postgres.parameters.port: port belongs to pgswarm: PostgreSQL always listens on 5432 in its container → set `port` of the server under `spec.servers`',
-      'spec.postgres.parameters.shared_buffers: shared_buffers "64mb": PostgreSQL does not know the unit mb → write 64MB',
-      'spec.postgres.parameters.work_men: PostgreSQL 17 has no parameter work_men → write work_mem',
+      'spec.postgres.parameters.autovacuum_naptime: value "0" is out of range for autovacuum_naptime → use a value from 1s to 2147483s',
+      'spec.postgres.parameters.checkpoint_timeout: invalid value "5m" for checkpoint_timeout: unknown unit m → use 5min',
+      'spec.postgres.parameters.huge_pages: invalid value "maybe" for huge_pages → use one of off, on, try',
+      'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18',
+      'spec.postgres.parameters.jit: jit requires a Boolean value → use on or off',
+      'spec.postgres.parameters.max_connections: invalid value "10MB" for max_connections: this parameter does not accept a unit → use 10',
+      "spec.postgres.parameters.port: port is managed by pgswarm: PostgreSQL always listens on 5432 in its container → set the server's `port` under `spec.servers`",
+      'spec.postgres.parameters.shared_buffers: invalid value "64mb" for shared_buffers: unknown unit mb → use 64MB',
+      'spec.postgres.parameters.work_men: PostgreSQL 17 has no parameter work_men → did you mean work_mem?',
     ],
   },
   {
-    name: 'no servers, and too many',
+    name: 'an empty server list',
     text: `${HEAD}${SPEC.replace(/servers:[^]*/, 'servers: []\n')}`,
-    findings: ['spec.servers: must have 1 or more items → add one'],
+    findings: ['spec.servers: must have 1 or more items → add an item'],
   },
 ];
 
@@ -307,7 +319,7 @@ describe('documents', () => {
     });
   }
 
-  it('gives a spec when there are only warnings, and none when there is an error', () => {
+  it('returns a spec despite warnings, but not despite errors', () => {
     const warned = parseDocument(
       `${HEAD}${SPEC}  failover: { mode: manual, failback: auto }\n`,
       'a.yaml',
@@ -320,12 +332,12 @@ describe('documents', () => {
     );
   });
 
-  it('are not judged to the last when almost everything is wrong', () => {
+  it('limits the number of reported errors', () => {
     const junk = Array.from({ length: 300 }, (_, index) => `  key${index}: 1\n`).join('');
     const findings = findingsOf(`${HEAD}${SPEC}${junk}`);
     expect(findings).to.have.length(201);
     expect(short(findings.slice(-1))).to.deep.equal([
-      'document: more than 200 things are wrong → correct these, and look again: is it this file?',
+      'document: the file has more than 200 errors → check that this is the right file, fix the errors above, and try again',
     ]);
   });
 
@@ -337,14 +349,16 @@ describe('documents', () => {
   });
 
   for (const value of [null, undefined, 1, 'x', [], true]) {
-    it(`refuses ${JSON.stringify(value)} for a document`, () => {
+    it(`rejects ${JSON.stringify(value)} as a document`, () => {
       const { spec, findings } = validate(value);
       expect(spec).to.equal(null);
-      expect(findings.map(({ message }) => message)).to.deep.equal(['this is not a mapping']);
+      expect(findings.map(({ message }) => message)).to.deep.equal([
+        'the document must be a YAML mapping',
+      ]);
     });
   }
 
-  it('keeps texts that look like numbers as they are written', () => {
+  it('preserves strings that look like numbers', () => {
     const parameters = [
       'app.release: 1.10',
       'app.branch: 00123',
@@ -379,7 +393,7 @@ describe('documents', () => {
     });
   });
 
-  it('keeps a text as it is written, wherever one belongs', () => {
+  it('preserves the source text of every string field', () => {
     const text = SPEC.replace('pg1', '007')
       .replace('pg1', '007')
       .replace('hostname: n1', 'hostname: 0x10');
@@ -398,7 +412,7 @@ describe('documents', () => {
     });
   });
 
-  it('takes over what a server has in common with another one', () => {
+  it('supports YAML merge keys', () => {
     const text = `${HEAD}${SPEC.replace('- {', '- &one {')}    - { <<: *one, name: pg2, node: { hostname: n2 } }\n`;
     const { spec, findings } = validate(parseDocument(text, 'a.yaml').document);
     expect(findings).to.deep.equal([]);
@@ -408,7 +422,7 @@ describe('documents', () => {
     ]);
   });
 
-  it('keeps parameters and labels whose names are those of JavaScript', () => {
+  it('preserves parameters and labels named like JavaScript properties', () => {
     const text = SPEC.replace('17 }', '17, parameters: { constructor: 1 } }').replace(
       'hostname: n1',
       'labels: { toString: "", disk: very fast }',
@@ -429,20 +443,20 @@ describe('documents', () => {
 
     const messages = (path: string): string[] => readDocument(path).findings.map((f) => f.message);
 
-    it('says that there is none', () =>
-      expect(messages(join(folder, 'none.yaml'))).to.deep.equal(['there is no such file']));
+    it('reports a missing file', () =>
+      expect(messages(join(folder, 'none.yaml'))).to.deep.equal(['the file does not exist']));
 
-    it('says that it is a directory', () =>
-      expect(messages(folder)).to.deep.equal(['this is a directory']));
+    it('reports a directory', () =>
+      expect(messages(folder)).to.deep.equal(['the path is a directory']));
 
-    it('says that it is not text', () => {
+    it('reports a binary file', () => {
       const path = join(folder, 'picture.yaml');
       for (const bytes of [
         [0x61, 0xff, 0xfe],
         [0, 255, 254, 1],
       ]) {
         writeFileSync(path, Buffer.from(bytes));
-        expect(messages(path)).to.deep.equal(['the file is not text in UTF-8']);
+        expect(messages(path)).to.deep.equal(['the file is not valid UTF-8 text']);
       }
     });
 
@@ -477,7 +491,7 @@ describe('documents', () => {
       expect(readDocument(path).findings).to.deep.equal([]);
     });
 
-    it('refuses a device that never ends', () =>
+    it('rejects an endless device', () =>
       expect(messages('/dev/zero')).to.deep.equal(['the file is larger than 1 MB']));
   });
 
@@ -487,7 +501,7 @@ describe('documents', () => {
       .filter((file) => file.endsWith('.yaml'))
       .map((file) => ({ file, ...readDocument(join(folder, file)) }));
 
-    it('are there', () =>
+    it('exist', () =>
       expect(examples.map(({ file }) => file)).to.include.members([
         'one-node.yaml',
         'pair.yaml',
@@ -495,7 +509,7 @@ describe('documents', () => {
       ]));
 
     for (const { file, document, findings } of examples) {
-      it(`${file} has nothing to be found, beside all the others`, () => {
+      it(`${file} is valid alongside all other examples`, () => {
         const others = examples.flatMap((other) => {
           const spec = other.file === file ? null : validate(other.document).spec;
           return spec === null ? [] : [{ ...spec, subnet: spec.network.subnet }];

@@ -22,34 +22,34 @@ const said = (kind: 'rw' | 'ro', ...reports: readonly RouteReport[]): string => 
   return route.kind === 'open' ? route.to.map(({ server }) => server).join(' ') : route.because;
 };
 
-describe('the route of an endpoint', () => {
+describe('endpoint routing', () => {
   for (const { name, reports, rw, ro } of [
     {
-      name: 'leads to the primary, and to the standbys',
+      name: 'routes writes to the primary and reads to the standbys',
       reports: [report('pg3'), primary('pg1'), report('pg2')],
       rw: 'pg1',
       ro: 'pg2 pg3',
     },
     {
-      name: 'leads reads to the primary where it is alone',
+      name: 'routes reads to the primary if there is no standby',
       reports: [primary('pg1')],
       rw: 'pg1',
       ro: 'pg1',
     },
     {
-      name: 'waits when nobody answers',
+      name: 'pauses clients if no server responds',
       reports: [],
       rw: 'no server accepts writes',
       ro: 'no server accepts writes',
     },
     {
-      name: 'waits for a primary, and goes on reading',
+      name: 'pauses writes but serves reads without a primary',
       reports: [report('pg2'), report('pg3', { serves: 'nothing' })],
       rw: 'no server accepts writes',
       ro: 'pg2',
     },
     {
-      name: 'waits before the primary stops',
+      name: 'pauses writes before the primary stops',
       reports: [primary('pg1', { isEnding: true }), report('pg2')],
       rw: 'pg1 is about to stop',
       ro: 'pg2',
@@ -61,13 +61,13 @@ describe('the route of an endpoint', () => {
       ro: 'pg2',
     },
     {
-      name: 'sends nobody to a primary that was replaced and does not know it',
+      name: 'never routes to a stale primary',
       reports: [primary('pg1', { term: 4 }), report('pg2', { term: 5, serves: 'nothing' })],
-      rw: 'pg1 was replaced, and its successor is not there yet',
-      ro: 'pg1 was replaced, and its successor is not there yet',
+      rw: 'pg1 is no longer the primary, and the new primary is not available yet',
+      ro: 'pg1 is no longer the primary, and the new primary is not available yet',
     },
     {
-      name: 'leaves out a standby that is about to stop',
+      name: 'excludes a standby that is about to stop',
       reports: [primary('pg1'), report('pg2', { isEnding: true }), report('pg3')],
       rw: 'pg1',
       ro: 'pg3',

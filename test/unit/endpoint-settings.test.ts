@@ -30,15 +30,15 @@ const documentWith = (
 const settingsOf = (spec: Spec): ReturnType<typeof endpointSettings> =>
   endpointSettings(spec, spec.endpoint!);
 
-describe('the settings of endpoints', () => {
-  it('share the connections of PostgreSQL, and leave some', () => {
+describe('endpoint settings', () => {
+  it('divide max_connections among endpoints and keep a reserve', () => {
     const { connectionsMax } = settingsOf(withDefaults(documentWith({})));
     expect(connectionsMax).to.equal(42);
     const parameters = { max_connections: 500 };
     expect(settingsOf(withDefaults(documentWith({}, { parameters }))).connectionsMax).to.equal(242);
   });
 
-  it('have the lines of pg_hba.conf unless everybody may log in', () => {
+  it('include the HBA rules unless all clients are allowed', () => {
     expect(settingsOf(withDefaults(documentWith({})))).not.to.have.property('hba');
     const hba = [
       'local all all scram-sha-256',
@@ -52,7 +52,7 @@ describe('the settings of endpoints', () => {
     ]);
   });
 
-  it('are refused where they cannot be', () => {
+  it('are rejected for port conflicts and unsupported HBA rules', () => {
     const document = documentWith(
       { endpoint: { port: 5432, readOnlyPort: 5432 } },
       { hba: ['host all +staff all scram-sha-256'] },
@@ -66,8 +66,8 @@ describe('the settings of endpoints', () => {
   });
 });
 
-describe('the ports of endpoints', () => {
-  it('are refused where another cluster has them', () => {
+describe('endpoint ports', () => {
+  it('are rejected if another cluster uses them', () => {
     const other = withDefaults(documentWith({ endpoint: { readOnlyPort: 6433 } }));
     const others = [{ ...other, cluster: 'invoices', subnet: '10.0.201.0/24' }];
     const mine = documentWith({
@@ -75,8 +75,8 @@ describe('the ports of endpoints', () => {
     });
     const found = checkSpec(mine, others).map(({ path, message }) => `${path}: ${message}`);
     expect(found).to.include.members([
-      'spec.endpoint.port: port 6432 of this node belongs to the endpoint of cluster invoices',
-      'spec.servers[0].port: port 6433 of this node belongs to the endpoint of cluster invoices',
+      'spec.endpoint.port: port 6432 on this node is already used by the endpoint of cluster invoices',
+      'spec.servers[0].port: port 6433 on this node is already used by the endpoint of cluster invoices',
     ]);
   });
 });
@@ -94,7 +94,7 @@ describe('pg_hba.conf with endpoints', () => {
   const linesOf = (text: string): readonly string[] =>
     text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
 
-  it('lets their clients in from the network of the cluster, and is as before without them', () => {
+  it("admits connections from the cluster's network only if an endpoint is configured", () => {
     const endpoint = { pooling: 'session', clientsMax: 10, connectionsMax: 5 } as const;
     const plain = linesOf(renderHba(settings));
     const more = linesOf(renderHba({ ...settings, endpoint })).filter(
@@ -128,7 +128,7 @@ describe('the configuration of PgBouncer', () => {
   };
   const machine = { port: 5432, role: 'pgswarm_endpoint_1', files, version: [1, 24] } as const;
 
-  it('leads to the servers of the route', () => {
+  it('lists the servers of the route', () => {
     const text = renderPooler([to('10.0.0.5'), to('10.0.0.6')], machine);
     expect(text).to.include('* = host=10.0.0.5,10.0.0.6 port=5432\n');
     expect(text).to.include('pool_mode = transaction\n');
@@ -151,11 +151,11 @@ describe('the configuration of PgBouncer', () => {
     );
   });
 
-  it('leads nowhere before one is known', () => {
+  it('uses a placeholder until a server is known', () => {
     expect(renderPooler([], machine)).to.include('* = host=127.0.0.1 port=1\n');
   });
 
-  it('names nothing that an earlier version does not know', () => {
+  it('omits settings that the installed version does not support', () => {
     expect(versionOf('PgBouncer 1.18.0\nlibevent 2.1.12')).to.deep.equal([1, 18]);
     expect(renderPooler([], { ...machine, version: [1, 18] })).not.to.include('max_prepared');
     expect(renderPooler([], machine)).to.include('max_prepared_statements = 200\n');

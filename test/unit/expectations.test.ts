@@ -22,7 +22,7 @@ const outage = (of: Spec, fault: Fault): readonly number[] => {
   return found === undefined ? [] : [found.bestMs, found.typicalMs, found.worstMs];
 };
 
-describe('what a spec promises: times without writes', () => {
+describe('estimated write downtime', () => {
   const rows: readonly { name: string; spec: Spec; node: readonly number[] }[] = [
     { name: 'the default lease', spec: automatic(), node: [4000, 4800, 6500] },
     {
@@ -31,11 +31,11 @@ describe('what a spec promises: times without writes', () => {
       node: [29_000, 29_800, 31_500],
     },
     { name: 'a delay', spec: automatic({}, { delayMs: 2_000 }), node: [6000, 6800, 8500] },
-    { name: 'by hand', spec: spec(), node: [] },
-    { name: 'nobody else', spec: automatic({ servers: servers('n1') }), node: [] },
+    { name: 'manual failover', spec: spec(), node: [] },
+    { name: 'no standby', spec: automatic({ servers: servers('n1') }), node: [] },
     { name: 'one node', spec: automatic({ servers: servers('n1', 'n1') }), node: [] },
     {
-      name: 'nobody who may',
+      name: 'no failover candidate',
       spec: automatic({}, { priorities: { pg2: 0 } }),
       node: [],
     },
@@ -44,13 +44,13 @@ describe('what a spec promises: times without writes', () => {
     it(row.name, () => expect(outage(row.spec, 'node')).to.deep.equal(row.node));
   }
 
-  it('on one node a dead container is still replaced', () => {
+  it('covers a container failure on a single node', () => {
     const onOne = automatic({ servers: servers('n1', 'n1') });
     expect(outage(onOne, 'container')).to.deep.equal([400, 1000, 6500]);
-    expect(expectationsOf(onOne).caveat).to.match(/node of pg1/);
+    expect(expectationsOf(onOne).caveat).to.match(/same node as pg1/);
   });
 
-  it('a delay longer than Swarm needs is what a dead container costs', () => {
+  it("is determined by a failover delay that exceeds Swarm's detection time", () => {
     expect(outage(automatic({}, { delayMs: 3_000 }), 'container')[0]).to.equal(3000);
   });
 });
@@ -63,7 +63,7 @@ function servers(...nodes: readonly string[]): readonly ServerSpec[] {
   }));
 }
 
-describe('what a spec promises, against what was measured', () => {
+describe('estimates compared with measurements', () => {
   // The benchmark table's columns are fault, cluster, n, and median, minimum and maximum downtime.
   const page = readFileSync(join(__dirname, '../../docs/development/failover-figures.md'), 'utf8');
   const measured = page
@@ -91,18 +91,20 @@ describe('what a spec promises, against what was measured', () => {
   }
 });
 
-describe('what a spec promises: loss', () => {
+describe('estimated data loss', () => {
   const synchronous = (durability: 'required' | 'preferred'): Spec =>
     automatic({ replication: { synchronous: { mode: 'any', number: 1, durability } } });
 
-  it('none where every commit waits', () =>
+  it('is zero with required durability', () =>
     expect(expectationsOf(synchronous('required')).loss.bytesMax).to.equal(0));
-  it('no number where commits may cease to wait', () => {
+  it('is unbounded with preferred durability', () => {
     const { bytesMax, because } = expectationsOf(synchronous('preferred')).loss;
     expect(bytesMax).to.equal(null);
-    expect(because).to.match(/^each commit waits for a standby while one streams; .*16MB/);
+    expect(because).to.match(
+      /^each commit waits for a standby as long as a standby is streaming; .*16MB/,
+    );
   });
-  it('commits whose role or database does not wait', () => {
+  it('includes roles and databases that override synchronous_commit', () => {
     const role = { name: 'feed', password: 'none', memberOf: [], connectionLimit: -1 } as const;
     const database = { name: 'logs', owner: 'app', extensions: [], connectionLimit: -1 };
     const { bytesMax, because } = expectationsOf({
@@ -112,34 +114,34 @@ describe('what a spec promises: loss', () => {
     }).loss;
     expect(bytesMax).to.equal(null);
     expect(because).to.equal(
-      'commits of the database logs (synchronous_commit); any other waits for a standby',
+      'commits of the database logs (synchronous_commit); all other commits wait for a standby',
     );
   });
-  it('no number without synchronous replication', () =>
+  it('is unbounded with asynchronous replication', () =>
     expect(expectationsOf(automatic()).loss.bytesMax).to.equal(null));
-  it('none by itself where a person decides', () =>
+  it('is zero with manual failover', () =>
     expect(expectationsOf(spec()).loss.bytesMax).to.equal(0));
 });
 
-describe('what a spec promises: room for WAL', () => {
+describe('estimated disk space for WAL', () => {
   const wal = (of: Spec, volumeBytes: number | null = null): number | null =>
     expectationsOf(of, volumeBytes).wal.bytesMax;
 
   const rows: readonly { name: string; bytes: number | null; expected: number | null }[] = [
-    { name: 'an unknown volume', bytes: null, expected: null },
-    { name: 'a quarter of a large one', bytes: 40 * GIGABYTE, expected: 10 * GIGABYTE },
-    { name: 'a small one: at least max_wal_size', bytes: GIGABYTE, expected: GIGABYTE },
+    { name: 'is unknown if the volume size is unknown', bytes: null, expected: null },
+    { name: 'is a quarter of a large volume', bytes: 40 * GIGABYTE, expected: 10 * GIGABYTE },
+    { name: 'is at least max_wal_size on a small volume', bytes: GIGABYTE, expected: GIGABYTE },
   ];
   for (const { name, bytes, expected } of rows) {
     it(name, () => expect(wal(automatic(), bytes)).to.equal(expected));
   }
-  it('as the user says', () => {
+  it("follows the user's parameters", () => {
     const limited = withParameters({ max_slot_wal_keep_size: '2048', max_wal_size: '512MB' });
     expect(wal(limited)).to.equal(2 * GIGABYTE);
   });
-  it('without a bound', () => {
+  it('can be unlimited', () => {
     const unlimited = withParameters({ max_slot_wal_keep_size: '-1' });
     expect(wal(unlimited)).to.equal(null);
-    expect(expectationsOf(unlimited).wal.because).to.match(/without a bound/);
+    expect(expectationsOf(unlimited).wal.because).to.match(/unlimited/);
   });
 });

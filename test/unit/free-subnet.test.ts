@@ -28,112 +28,115 @@ const found = (
     ({ path, message, hint }) => `${path}: ${message} → ${hint}`,
   );
 
-describe('a subnet that somebody has', () => {
+describe('a subnet conflict', () => {
   for (const driver of ['overlay', 'bridge']) {
-    it(`is refused with the name of the ${driver} network, and a free one`, () => {
+    it(`names the ${driver} network and suggests a free subnet`, () => {
       expect(found([], [network('shop_default', '10.0.200.128/25', driver)])).to.deep.equal([
-        'spec.network.subnet: 10.0.200.0/24 overlaps 10.0.200.128/25, the subnet of Docker’s network shop_default → use another private range that nothing else uses, such as 10.0.201.0/24',
+        'spec.network.subnet: 10.0.200.0/24 overlaps 10.0.200.128/25, the subnet of Docker network shop_default → choose an unused private range, such as 10.0.201.0/24',
       ]);
     });
   }
 
   const sound: Readonly<Record<string, [readonly OtherCluster[], readonly NetworkSeen[]]>> = {
-    'of its own network': [[], [network('pgswarm-orders', '10.0.200.0/24')]],
-    'of a cluster that runs there already': [[orders], [network('shop', '10.0.200.0/24')]],
-    'of networks elsewhere': [[], [network('shop', '10.0.1.0/24'), network('six', 'fd00::/64')]],
+    "for the cluster's own network": [[], [network('pgswarm-orders', '10.0.200.0/24')]],
+    'for a cluster that already uses the subnet': [[orders], [network('shop', '10.0.200.0/24')]],
+    'for networks that do not overlap': [
+      [],
+      [network('shop', '10.0.1.0/24'), network('six', 'fd00::/64')],
+    ],
   };
   for (const [name, neighbours] of Object.entries(sound)) {
-    it(`is not said ${name}`, () => expect(found(...neighbours)).to.deep.equal([]));
+    it(`is not reported ${name}`, () => expect(found(...neighbours)).to.deep.equal([]));
   }
 
-  it('is said once of another cluster’s', () => {
+  it('with another cluster is reported once', () => {
     const ledger = { cluster: 'ledger', subnet: '10.0.200.0/24' };
     const findings = found([ledger], [network('pgswarm-ledger', '10.0.200.0/24')]);
     expect(findings).to.have.length(1);
     expect(findings[0]).to.include('the subnet of cluster ledger');
   });
 
-  it('is a warning when it is that of the machines', () => {
+  it("with a node's address is a warning", () => {
     const nodes = [node({ id: 'n1', address: '10.0.200.7' })];
     const findings = checkSpec(document(), [], { nodes, networks: [] });
     expect(findings.map(({ severity, hint }) => [severity, hint])).to.deep.equal([
-      ['warning', 'use another private range that nothing else uses, such as 10.1.0.0/24'],
+      ['warning', 'choose an unused private range, such as 10.1.0.0/24'],
     ]);
   });
 });
 
-describe('a cluster whose file names no subnet', () => {
-  it('gets the first that is free', () => {
+describe('a cluster without a declared subnet', () => {
+  it('gets the first free subnet', () => {
     expect(subnetFor('new', [], NOTHING_AROUND)).to.equal('10.0.200.0/24');
     const networks = around(network('shop', '10.0.201.64/26'));
     expect(subnetFor('new', [orders], networks)).to.equal('10.0.202.0/24');
   });
 
-  it('keeps what it has, by its record or by its network', () => {
+  it('keeps the subnet of its record or network', () => {
     const own = network('pgswarm-orders', '10.7.0.0/24');
     const moved = { ...orders, subnet: '10.8.0.0/24' };
     expect(subnetFor('orders', [moved], around(own))).to.equal('10.8.0.0/24');
     expect(subnetFor('orders', [], around(own))).to.equal('10.7.0.0/24');
   });
 
-  it('is never given one that is taken', () => {
+  it('never gets a subnet that is in use', () => {
     const networks = around(network('all', '10.0.0.0/9'));
     expect(freeSubnet(takenSubnets('new', [], networks), networks)).to.equal('10.128.0.0/24');
   });
 });
 
-describe('the operator, when another network has come first', () => {
+describe('the operator, when another network uses the subnet', () => {
   const rival = network('shop_default', '10.0.0.0/16');
 
-  it('makes nothing, and says which', () => {
+  it('creates nothing and names the conflicting network', () => {
     const { decision, situation } = settle(withSwarm(empty(), { networks: [rival] }));
     expect(decision.rule).to.equal('network-overlaps');
     expect(decision.because).to.equal(
-      '10.0.200.0/24 overlaps 10.0.0.0/16, the subnet of the network shop_default: remove that network, or apply the cluster with another subnet, such as 10.1.0.0/24',
+      '10.0.200.0/24 overlaps 10.0.0.0/16, the subnet of the network shop_default: remove that network, or apply the cluster with a different subnet, such as 10.1.0.0/24',
     );
     expect(situation.observation.swarm?.services).to.deep.equal([]);
   });
 
-  it('says so of a network that Swarm has never given its addresses', () => {
+  it('reports the conflict if Swarm never allocated the cluster network', () => {
     const networks = [rival, network('pgswarm-orders', '', '')];
     const decision = decide(withSwarm(running(), { networks }));
     expect(decision.rule).to.equal('network-overlaps');
     expect(decision.because).to.include('delete the cluster (the volumes are kept)');
   });
 
-  it('leaves alone what runs beside a local network', () => {
+  it('ignores a local network that overlaps a running cluster', () => {
     const own = network('pgswarm-orders', '10.0.200.0/24');
     const bridge = network('bridge', '10.0.0.0/16', 'bridge');
     expect(decide(withSwarm(running(), { networks: [own, bridge] })).findings).to.deep.equal([]);
   });
 
-  it('waits for the addresses of a network that was just made', () => {
+  it('waits for address allocation on a new network', () => {
     const networks = [network('pgswarm-orders', '', '')];
     expect(decide(withSwarm(running(), { networks })).findings).to.deep.equal([]);
   });
 });
 
-describe('a network that was made before its options were asked for', () => {
+describe('an existing network with different options', () => {
   const subnet = '10.0.200.0/24';
   const made = (options?: Readonly<Record<string, string>>) => ({
     ...network('pgswarm-orders', subnet),
     ...(options === undefined ? {} : { options }),
   });
 
-  it('is told apart, with what to do', () => {
+  it('is reported with a hint', () => {
     const asked = running({ network: { subnet } });
     const spec = { ...asked.record.spec, network: { subnet, mtu: 1420, encrypted: true as const } };
     const situation = { ...asked, record: { ...asked.record, spec } };
     const decision = decide(withSwarm(situation, { networks: [made()] }));
     expect(decision.rule).to.equal('network-differs');
     expect(decision.because).to.match(
-      /mtu=\(Docker’s own\), the spec asks for 1420; it was made without the option encrypted/,
+      /mtu=\(Docker default\), but the spec requires 1420; it was created without the option encrypted/,
     );
     const options = { 'com.docker.network.driver.mtu': '1420', encrypted: '' };
     expect(decide(withSwarm(situation, { networks: [made(options)] })).rule).to.equal('steady');
   });
 
-  it('is as it should be while the spec does not name them', () => {
+  it('is accepted if the spec omits those options', () => {
     const networks = [made({ 'com.docker.network.driver.mtu': '1400' })];
     expect(decide(withSwarm(running(), { networks })).rule).to.equal('steady');
   });

@@ -24,16 +24,16 @@ const names = Object.entries(families).flatMap(([name, { kind }]) =>
   kind === 'histogram' ? [`${name}_bucket`, `${name}_sum`, `${name}_count`] : [name],
 );
 
-describe('the files for monitoring', () => {
+describe('the monitoring files', () => {
   for (const file of ['alerts.yml', 'dashboard.json']) {
-    it(`${file} names metrics that there are`, () => {
+    it(`${file} refers only to existing metrics`, () => {
       const named = metricsNamedIn(readMonitoring(file));
       expect(named).to.have.length.above(10);
       expect(named.filter((name) => !names.includes(name))).to.deep.equal([]);
     });
   }
 
-  it('the dashboard has no two panels with one id, or in one place', () => {
+  it('dashboard panels have unique IDs and positions', () => {
     const { panels } = load(readMonitoring('dashboard.json')) as {
       panels: readonly { id: number; gridPos: { x: number; y: number } }[];
     };
@@ -43,7 +43,7 @@ describe('the files for monitoring', () => {
   });
 
   for (const { alert, labels, annotations, ...rule } of alertRules()) {
-    it(`${alert} says how grave it is, since when, and where to read on`, () => {
+    it(`${alert} has a severity, a duration and a runbook`, () => {
       expect(rule.for).to.match(/^\d+[smh]$/);
       expect(labels.severity).to.be.oneOf(['critical', 'warning', 'info']);
       expect(annotations.summary).to.have.length.above(20);
@@ -53,7 +53,7 @@ describe('the files for monitoring', () => {
     });
   }
 
-  it('every condition has an alert, and a page', () => {
+  it('every condition has an alert and a runbook', () => {
     const pair = running();
     const { conditions } = statusOf(viewOf(pair, pair.state!), decide(pair));
     for (const { type } of conditions) {
@@ -67,7 +67,7 @@ describe('the files for monitoring', () => {
     }
   });
 
-  it('every metric follows the conventions for names', () => {
+  it('every metric follows the naming conventions', () => {
     for (const [name, { kind }] of Object.entries(families)) {
       expect(name).to.match(/^(pgswarm|process|nodejs)_[a-z0-9_]+[a-z0-9]$/);
       expect(name.endsWith('_total'), name).to.equal(kind === 'counter');

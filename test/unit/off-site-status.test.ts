@@ -46,7 +46,7 @@ describe('the off-site status', () => {
     );
   });
 
-  describe('after a remote drill', () => {
+  describe('after an off-site drill', () => {
     const local = {
       id: 'd1',
       server: 'pg1',
@@ -124,7 +124,7 @@ describe('the off-site status', () => {
     NoBackup: listed({ restorableUntil: null, obstacle: { reason: 'NoBackup', message: 'none' } }),
   };
   for (const [reason, report] of Object.entries(unverified)) {
-    it(`claims nothing with reason ${reason}`, () => {
+    it(`reports no recovery point with reason ${reason}`, () => {
       const view = viewWith(report);
       expect(offSiteTrouble(view)?.reason).to.equal(reason);
       expect(offSiteStatus(view).offSite).to.include({

@@ -40,38 +40,42 @@ describe('quantities', () => {
 
   for (const { name, parsed, message } of [
     {
-      name: 'no unit',
+      name: 'a size without a unit',
       parsed: parseSize('16'),
-      message: '"16" is not a size: the unit is missing',
+      message: 'invalid size "16": the unit is missing',
     },
     {
-      name: 'a unit in other letters',
+      name: 'a unit in the wrong case',
       parsed: parseSize('16mb'),
-      message: '"16mb" is not a size: there is no unit mb, the unit is written MB',
+      message: 'invalid size "16mb": unknown unit mb (did you mean MB?)',
     },
     {
-      name: 'a unit of the other kind',
+      name: 'a time unit in a size',
       parsed: parseSize('16s'),
-      message: '"16s" is not a size: there is no unit s',
+      message: 'invalid size "16s": unknown unit s',
     },
     {
       name: 'a duration without a unit',
       parsed: parseDuration('10'),
-      message: '"10" is not a duration: the unit is missing',
+      message: 'invalid duration "10": the unit is missing',
     },
-    { name: 'a sign', parsed: parseDuration('-5s'), message: '"-5s" is not a duration' },
-    { name: 'nothing', parsed: parseDuration(''), message: '"" is not a duration' },
-    { name: 'a word', parsed: parseDuration('soon'), message: '"soon" is not a duration' },
-    { name: 'two parts', parsed: parseDuration('1h30m'), message: '"1h30m" is not a duration' },
-    { name: 'a line break', parsed: parseDuration('5s\n'), message: '"5s\\n" is not a duration' },
+    { name: 'a sign', parsed: parseDuration('-5s'), message: 'invalid duration "-5s"' },
+    { name: 'nothing', parsed: parseDuration(''), message: 'invalid duration ""' },
+    { name: 'a word', parsed: parseDuration('soon'), message: 'invalid duration "soon"' },
+    { name: 'two parts', parsed: parseDuration('1h30m'), message: 'invalid duration "1h30m"' },
+    { name: 'a line break', parsed: parseDuration('5s\n'), message: 'invalid duration "5s\\n"' },
     {
       name: 'less than the smallest unit',
       parsed: parseDuration('0.5ms'),
-      message: '"0.5ms" is finer than a duration can be',
+      message: 'invalid duration "0.5ms": the value must be a multiple of 1ms',
     },
-    { name: 'too much', parsed: parseSize('99999999TB'), message: '"99999999TB" is too large' },
+    {
+      name: 'an excessive size',
+      parsed: parseSize('99999999TB'),
+      message: '"99999999TB" is too large',
+    },
   ]) {
-    it(`refuses ${name}`, () => expect(messageOf(parsed)).to.equal(message));
+    it(`rejects ${name}`, () => expect(messageOf(parsed)).to.equal(message));
   }
 
   for (const [ms, text] of [
@@ -92,7 +96,7 @@ describe('quantities', () => {
     it(`writes ${bytes} bytes as ${text}`, () => expect(formatSize(bytes)).to.equal(text));
   }
 
-  it('reads back every duration and size that it writes', () => {
+  it('round-trips every duration and size', () => {
     fc.assert(
       fc.property(fc.nat({ max: 1_000_000_000_000 }), (value) => {
         expect(valueOf(parseDuration(formatDuration(value)))).to.equal(value);
@@ -101,7 +105,7 @@ describe('quantities', () => {
     );
   });
 
-  it('agrees with a sum that is done by hand, digit by digit', () => {
+  it('agrees with exact integer arithmetic', () => {
     const factors = { ms: 1n, s: 1000n, m: 60_000n, h: 3_600_000n, d: 86_400_000n };
     fc.assert(
       fc.property(

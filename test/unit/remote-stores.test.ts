@@ -7,15 +7,15 @@ import { parseRemoteSecret } from '../../src/core/remote/secret';
 
 const KEY = randomBytes(32);
 
-describe('a part off site', () => {
+describe('an encrypted off-site part', () => {
   const sealed = seal(KEY, 'orders/1/a', Buffer.from('text'));
 
-  it('is read with any of the keys, and shows nothing of what it holds', () => {
+  it('is decrypted with the matching key and contains no plaintext', () => {
     expect(unseal([randomBytes(32), KEY], 'orders/1/a', sealed).toString()).to.equal('text');
     expect(sealed.includes('text')).to.equal(false);
   });
 
-  it('cannot be read without its key, under another name, or when it was changed', () => {
+  it('cannot be decrypted without its key, or after renaming or modification', () => {
     const codeOf = (work: () => unknown): string => {
       try {
         work();
@@ -35,7 +35,7 @@ describe('a part off site', () => {
   });
 });
 
-describe('the secret of a copy off site', () => {
+describe('the off-site secret', () => {
   const hex = KEY.toString('hex');
 
   it('may be written in several ways', () => {
@@ -51,7 +51,7 @@ describe('the secret of a copy off site', () => {
     }
   });
 
-  it('is refused without a key of the right length, and its values are not repeated', () => {
+  it('is rejected without a valid key, and the error reveals no values', () => {
     for (const text of ['access-key-id = AK', 'encryption-key = c2hvcnQ=']) {
       expect(() => parseRemoteSecret(text))
         .to.throw(/openssl rand -base64 32/)
@@ -61,8 +61,8 @@ describe('the secret of a copy off site', () => {
   });
 });
 
-describe('what is there of items', () => {
-  it('is whole when every part up to the last one is', () => {
+describe('a stored item', () => {
+  it('is complete if its final part and all earlier parts exist', () => {
     const run = '0123456789abcdef';
     const items = itemsOf([
       ...[`wal/x/${run}/000000`, `wal/x/${run}/000001.end`],

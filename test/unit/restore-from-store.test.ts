@@ -139,7 +139,7 @@ describe('reading an off-site store', () => {
       'b2 to 0/4000000 on 1',
     ],
     [
-      'an unreadable run of a backup',
+      'an unreadable duplicate upload of a backup',
       () => [backup(1, 2, { key, run: '0' })],
       'b2 to 0/4000000 on 1',
     ],
@@ -247,7 +247,7 @@ describe('reading an off-site store', () => {
     expect([...damaged.keys()]).to.deep.equal([name]);
   });
 
-  it('ignores a damaged open run only if its replacement is long enough', async () => {
+  it('ignores a damaged open segment upload only if its replacement is long enough', async () => {
     await open(1, 4);
     const name = await truncate('open/');
     await open(1, 4, { run: 'b' });
@@ -329,7 +329,7 @@ describe('reading an off-site store', () => {
       expect(text).to.include(nameOf(1, 4));
     });
 
-    it('finds a wrong checksum with --verify, and prefers an intact run', async () => {
+    it('finds a wrong checksum with --verify, and prefers an intact upload', async () => {
       const name = nameOf(1, 4);
       await put(`wal/${name.slice(0, 16)}/${name}-${hash(name)}`, Buffer.from('wrong'), {
         run: 'b',

@@ -76,7 +76,7 @@ const DONE = [
 const NOT_REACHED = 'FATAL: recovery ended before configured recovery target was reached';
 const CHECKSUM = 'incorrect resource manager data checksum in record at 0/3000060';
 
-describe('a recovery that has ended', () => {
+describe('a finished recovery', () => {
   const rows: readonly Row[] = [
     {
       name: 'pauses at its target',
@@ -114,7 +114,7 @@ describe('a recovery that has ended', () => {
       says: ['restored to restore point "a"'],
     },
     {
-      name: 'was promoted in the midst of the WAL, because a file is missing',
+      name: 'was promoted early because a file is missing',
       target: { latest: true },
       end: 'promoted',
       log: [...RESTORED, ...DONE],
@@ -125,7 +125,7 @@ describe('a recovery that has ended', () => {
       says: ['000000010000000000000004', '0/4000000'],
     },
     {
-      name: 'was promoted in the midst of the WAL, because a file is damaged',
+      name: 'was promoted early because a file is damaged',
       target: { latest: true },
       end: 'promoted',
       // The last good file is read once more.
@@ -136,7 +136,7 @@ describe('a recovery that has ended', () => {
       says: ['000000010000000000000003', 'checksum', '2026-11-21T17:14:59.12345Z'],
     },
     {
-      name: 'found damage that the next file made good',
+      name: 'ignores a read error that a later file resolves',
       target: { latest: true },
       end: 'promoted',
       log: [CHECKSUM, ...RESTORED, ...DONE],
@@ -144,7 +144,7 @@ describe('a recovery that has ended', () => {
       says: ['restored to the end of the WAL'],
     },
     {
-      name: 'found a segment that was never filled: that is where WAL ends',
+      name: 'treats a partially filled segment as the end of the WAL',
       target: { latest: true },
       end: 'promoted',
       log: [...RESTORED, 'invalid record length at 0/3000100: wanted 24, got 0', ...DONE],
@@ -152,7 +152,7 @@ describe('a recovery that has ended', () => {
       says: ['restored to the end of the WAL'],
     },
     {
-      name: 'found the same, in the words of PostgreSQL 17',
+      name: 'recognizes the end-of-WAL message of PostgreSQL 17',
       target: { latest: true },
       end: 'promoted',
       log: [
@@ -164,23 +164,26 @@ describe('a recovery that has ended', () => {
       says: ['restored to the end of the WAL'],
     },
     {
-      name: 'ends before a time',
+      name: 'ends before the target time',
       target: { time: '2026-11-21T18:00:00Z' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
       is: 'failed',
       reason: 'TargetNotReached',
-      says: ['2026-11-21T18:00:00Z was not reached', 'up to 2026-11-21T17:14:59.12345Z, or latest'],
+      says: [
+        'ended before the recovery target (2026-11-21T18:00:00Z)',
+        'up to 2026-11-21T17:14:59.12345Z, or the target "latest"',
+      ],
     },
     {
-      name: 'never meets a restore point',
+      name: 'does not find the restore point',
       target: { name: 'nowhere' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
       is: 'failed',
       reason: 'TargetNotReached',
-      says: ['restore point "nowhere" was not reached', 'check the name'],
+      says: ['ended before the recovery target (restore point "nowhere")', 'Check the name'],
     },
     {
-      name: 'never meets a transaction',
+      name: 'does not find the transaction',
       target: { xid: 900 },
       log: [...RESTORED, ...DONE, NOT_REACHED],
       is: 'failed',
@@ -188,16 +191,16 @@ describe('a recovery that has ended', () => {
       says: ['transaction 900', 'before the backup'],
     },
     {
-      name: 'misses a file on the way to a position',
+      name: 'lacks a file before the target LSN',
       target: { lsn: '0/5000000' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
       walEndsAtLsn: '0/6000000',
       is: 'failed',
       reason: 'WalMissing',
-      says: ['next file would be 000000010000000000000004'],
+      says: ['next required file is 000000010000000000000004'],
     },
     {
-      name: 'meets damage on the way to a position',
+      name: 'finds damage before the target LSN',
       target: { lsn: '0/5000000' },
       log: [...RESTORED, CHECKSUM, ...DONE, NOT_REACHED],
       is: 'failed',
@@ -205,7 +208,7 @@ describe('a recovery that has ended', () => {
       says: ['checksum'],
     },
     {
-      name: 'is to stop before the backup is whole',
+      name: 'has a target before the consistent point',
       target: { lsn: '0/2000040' },
       log: [
         'redo starts at 0/2000028',
@@ -217,31 +220,31 @@ describe('a recovery that has ended', () => {
       says: ['earlier backup'],
     },
     {
-      name: 'misses WAL of the backup itself',
+      name: 'lacks WAL written during the backup',
       target: { immediate: true },
       log: ['redo starts at 0/2000028', 'FATAL: WAL ends before end of online backup'],
       is: 'failed',
       reason: 'WalMissing',
-      says: ['while the backup was made'],
+      says: ['written during the backup'],
     },
     {
-      name: 'cannot even begin',
+      name: 'lacks the checkpoint record',
       target: { immediate: true },
       log: ['FATAL: could not locate required checkpoint record'],
       is: 'failed',
       reason: 'WalMissing',
-      says: ['at which the backup begins', 'Recovery got nowhere'],
+      says: ['at the start of the backup', 'Recovery replayed no WAL'],
     },
     {
-      name: 'cannot even begin, in the words of PostgreSQL 17',
+      name: 'lacks the checkpoint record on PostgreSQL 17',
       target: { immediate: true },
       log: ['FATAL: could not locate required checkpoint record at 0/2000060'],
       is: 'failed',
       reason: 'WalMissing',
-      says: ['at which the backup begins'],
+      says: ['at the start of the backup'],
     },
     {
-      name: 'is broken off by an archive that cannot answer now',
+      name: 'is aborted by an unavailable archive',
       target: { latest: true },
       log: [
         ...RESTORED,
@@ -250,10 +253,10 @@ describe('a recovery that has ended', () => {
       ],
       is: 'failed',
       reason: 'ArchiveUnavailable',
-      says: ['the peers cannot be asked', 'try again'],
+      says: ['the peers cannot be asked', 'retry the restore'],
     },
     {
-      name: 'gets a file that is too short',
+      name: 'receives a truncated file',
       target: { latest: true },
       log: [
         'redo starts at 0/2000028',
@@ -264,7 +267,7 @@ describe('a recovery that has ended', () => {
       says: ['100 instead of 16777216'],
     },
     {
-      name: 'is to follow a timeline that is elsewhere',
+      name: 'has an unreachable target timeline',
       target: { latest: true, timeline: 4 },
       log: [
         "FATAL: requested timeline 4 is not a child of this server's history| DETAIL: Latest checkpoint is at 0/5000060 on timeline 1, but the server forked off from that timeline at 0/4000000.",
@@ -274,7 +277,7 @@ describe('a recovery that has ended', () => {
       says: ['forked off from that timeline at 0/4000000'],
     },
     {
-      name: 'pauses where its settings are too low',
+      name: 'pauses because its settings are too low',
       target: { latest: true },
       end: 'paused',
       log: [
@@ -286,7 +289,7 @@ describe('a recovery that has ended', () => {
       says: ['max_connections = 200'],
     },
     {
-      name: 'turns clients away, which is no failure of its own',
+      name: 'does not mistake a rejected client for the cause of failure',
       target: { latest: true },
       log: [
         'client FATAL: the database system is starting up',
@@ -302,7 +305,7 @@ describe('a recovery that has ended', () => {
       log: RESTORED,
       is: 'failed',
       reason: 'RecoveryFailed',
-      says: ['without a word'],
+      says: ['without an error message'],
     },
   ];
   for (const row of rows) {
@@ -314,17 +317,27 @@ describe('a recovery that has ended', () => {
   }
 
   for (const { name, target, label, isRefused } of [
-    { name: 'before it', target: { time: '2026-11-21T17:00:00Z' }, label: 'UTC', isRefused: true },
-    { name: 'with it', target: { time: '2026-11-21T17:00:01Z' }, label: 'UTC', isRefused: false },
     {
-      name: 'before it, in a zone that is only a name',
+      name: 'before the backup starts',
+      target: { time: '2026-11-21T17:00:00Z' },
+      label: 'UTC',
+      isRefused: true,
+    },
+    {
+      name: 'at the start of the backup',
+      target: { time: '2026-11-21T17:00:01Z' },
+      label: 'UTC',
+      isRefused: false,
+    },
+    {
+      name: 'if the start time is not in UTC',
       target: { time: '2026-11-21T16:00:00Z' },
       label: 'CET',
       isRefused: false,
     },
-    { name: 'at no time', target: { immediate: true }, label: 'UTC', isRefused: false },
+    { name: 'that is not a time', target: { immediate: true }, label: 'UTC', isRefused: false },
   ]) {
-    it(`${isRefused ? 'refuses' : 'lets pass'} a target ${name}, by the label of the backup`, () => {
+    it(`${isRefused ? 'rejects' : 'accepts'} a target ${name}, based on backup_label`, () => {
       const parsed = parseTarget(target);
       if (parsed.kind === 'findings') throw new Error('not a target');
       const text = `LABEL: b\nSTART TIME: 2026-11-21 17:00:01 ${label}\n`;
@@ -333,7 +346,7 @@ describe('a recovery that has ended', () => {
     });
   }
 
-  it('knows where it was from the log alone', () => {
+  it('determines its position from the log alone', () => {
     const { restoredTo } = conclude({
       name: '',
       target: { latest: true },
@@ -347,7 +360,7 @@ describe('a recovery that has ended', () => {
 
 describe('recovery that ends before a timeline switch', () => {
   for (const [reason, damaged, text] of [
-    ['WalMissing', archive([3, 7, 7]), 'would be 000000030000000000000005'],
+    ['WalMissing', archive([3, 7, 7]), 'next required file is 000000030000000000000005'],
     ['WalDamaged', archive([3, 5, 5]), '000000030000000000000005 is damaged'],
   ] as const) {
     it(`names the file of the next timeline for ${reason}`, () => {

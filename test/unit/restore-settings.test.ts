@@ -15,8 +15,8 @@ const render = (parameters: Readonly<Record<string, string>>): string =>
     limits: { max_connections: 300, max_prepared_transactions: 10, max_worker_processes: 32 },
   });
 
-describe('the settings of a copy that is looked at', () => {
-  it('let it wait for nobody, and speak to nobody', () => {
+describe('the settings of a restored copy under inspection', () => {
+  it('isolate the copy and disable replay delays', () => {
     const lines = render({ recovery_min_apply_delay: '1h' }).split('\n');
     expect(lines).to.include.members([
       "archive_mode = 'off'",
@@ -27,14 +27,14 @@ describe('the settings of a copy that is looked at', () => {
     ]);
   });
 
-  it('have the places that its transactions had, and never fewer than the spec says', () => {
+  it("raise limits to the original values, but never lower the spec's values", () => {
     const text = render({ max_connections: '500' });
     expect(text).to.include("max_prepared_transactions = '10'");
     expect(text).to.not.include('max_connections');
     expect(render({})).to.include("max_connections = '300'");
   });
 
-  it('are gone when it is accepted, but for the places of what is prepared in it', () => {
+  it('are reduced to the raised limits when the restore is accepted', () => {
     expect(keepPlaces(render({}))).to.equal(
       "max_connections = '300'\nmax_prepared_transactions = '10'\n",
     );

@@ -45,7 +45,7 @@ describe('restore target', () => {
       description: '2026-11-21T17:14:59Z',
     },
     {
-      name: 'just before a time, to the microsecond, east of Greenwich',
+      name: 'an exclusive time with microseconds and a positive offset',
       document: { time: '2026-11-21 17:14:59.123456+05:30', exclusive: true, action: 'promote' },
       parameters: {
         recovery_target_time: '2026-11-21 11:44:59.123456+00',
@@ -56,7 +56,7 @@ describe('restore target', () => {
       description: 'just before 2026-11-21T11:44:59.123456Z',
     },
     {
-      name: 'a time across midnight, as PostgreSQL prints zones',
+      name: 'a PostgreSQL-style offset that crosses midnight',
       document: { time: '2026-11-21 23:30-02' },
       parameters: {
         recovery_target_time: '2026-11-22 01:30:00+00',
@@ -75,7 +75,7 @@ describe('restore target', () => {
         recovery_target_timeline: '2',
         recovery_target_action: 'shutdown',
       },
-      description: 'WAL position 0/3000060 on timeline 2',
+      description: 'LSN 0/3000060 on timeline 2',
     },
     {
       name: 'a transaction with its epoch, which WAL does not hold',
@@ -134,7 +134,7 @@ describe('restore target', () => {
     });
   }
 
-  it('is rendered as a configuration file is written', () => {
+  it('is escaped for a configuration file', () => {
     expect(assignments(targetParameters(targetOf({ name: "a\\b'c\nd" })))).to.deep.equal([
       "recovery_target_action = 'pause'",
       "recovery_target_name = 'a\\\\b''c\\nd'",
@@ -142,7 +142,7 @@ describe('restore target', () => {
     ]);
   });
 
-  it('latest is promoted unless told, everything else is looked at first', () => {
+  it('defaults to promote for latest and to pause for other targets', () => {
     expect(targetOf({ latest: true }).action).to.equal('promote');
     expect(targetOf({ immediate: true }).action).to.equal('pause');
   });
@@ -154,83 +154,83 @@ describe('restore target', () => {
   }
   const refused: readonly Refused[] = [
     {
-      name: 'no point',
+      name: 'a missing target',
       document: { exclusive: true, action: 'pause' },
-      messages: ['spec.target: it does not say to which point'],
+      messages: ['spec.target: no recovery target is specified'],
     },
     {
-      name: 'two points',
+      name: 'two targets',
       document: { time: '2026-11-21T17:14:59Z', lsn: '0/3000060' },
-      messages: ['spec.target: it names 2 points: time, lsn'],
+      messages: ['spec.target: 2 recovery targets are specified: time, lsn'],
     },
     {
       name: 'a time without a zone',
       document: { time: '2026-11-21 17:14:59' },
       messages: [
-        'spec.target.time: "2026-11-21 17:14:59" has no time zone: nobody can know which moment is meant',
+        'spec.target.time: timestamp "2026-11-21 17:14:59" is ambiguous because it has no time zone',
       ],
     },
     {
-      name: 'a day that the calendar does not have',
+      name: 'an invalid date',
       document: { time: '2026-02-29T00:00:00Z' },
-      messages: ['spec.target.time: there is no time "2026-02-29T00:00:00Z"'],
+      messages: ['spec.target.time: timestamp "2026-02-29T00:00:00Z" is out of range'],
     },
     {
-      name: 'an hour that the day does not have',
+      name: 'an invalid hour',
       document: { time: '2026-02-28T24:00:00Z' },
-      messages: ['spec.target.time: there is no time "2026-02-28T24:00:00Z"'],
+      messages: ['spec.target.time: timestamp "2026-02-28T24:00:00Z" is out of range'],
     },
     {
-      name: 'a zone that nobody has',
+      name: 'an invalid UTC offset',
       document: { time: '2026-02-28T00:00:00+16:00' },
-      messages: ['spec.target.time: there is no time "2026-02-28T00:00:00+16:00"'],
+      messages: ['spec.target.time: timestamp "2026-02-28T00:00:00+16:00" is out of range'],
     },
     {
-      name: 'a zone by its name, which may mean several',
+      name: 'an ambiguous time zone abbreviation',
       document: { time: '2026-02-28T00:00:00 IST' },
-      messages: ['spec.target.time: "2026-02-28T00:00:00 IST" is not a time'],
+      messages: ['spec.target.time: invalid timestamp "2026-02-28T00:00:00 IST"'],
     },
     {
       name: 'a time that PostgreSQL would round',
       document: { time: '2026-02-28T00:00:00.1234567Z' },
       messages: [
-        'spec.target.time: "2026-02-28T00:00:00.1234567Z" is finer than PostgreSQL counts',
+        'spec.target.time: timestamp "2026-02-28T00:00:00.1234567Z" exceeds PostgreSQL\'s microsecond precision',
       ],
     },
     {
-      name: 'what PostgreSQL would take for a moment, but a different one each time',
+      name: 'a relative time',
       document: { time: 'yesterday' },
-      messages: ['spec.target.time: "yesterday" is not a time'],
+      messages: ['spec.target.time: invalid timestamp "yesterday"'],
     },
     {
-      name: 'no position',
+      name: 'an invalid LSN',
       document: { lsn: '0x3000060' },
-      messages: ['spec.target.lsn: "0x3000060" is not a WAL position'],
+      messages: ['spec.target.lsn: invalid LSN "0x3000060"'],
     },
     {
-      name: 'an id that no transaction of a user has',
+      name: 'a reserved transaction ID',
       document: { xid: 2 },
-      messages: ['spec.target.xid: "2" is not a transaction id'],
+      messages: ['spec.target.xid: invalid transaction ID "2"'],
     },
     {
-      name: 'an id longer than ids are',
+      name: 'a transaction ID above 64 bits',
       document: { xid: '18446744073709551616' },
-      messages: ['spec.target.xid: "18446744073709551616" is not a transaction id'],
+      messages: ['spec.target.xid: invalid transaction ID "18446744073709551616"'],
     },
     {
       name: 'an id that JSON has rounded',
       document: { xid: 2 ** 53 },
-      messages: ['spec.target.xid: 9007199254740992 is not a transaction id'],
+      messages: ['spec.target.xid: invalid transaction ID 9007199254740992'],
     },
     {
       name: 'a name that is too long in UTF-8',
       document: { name: 'é'.repeat(32) },
-      messages: ['spec.target.name: a restore point has no name of 64 bytes'],
+      messages: ['spec.target.name: the restore point name is too long (64 bytes)'],
     },
     {
-      name: 'no name',
+      name: 'an empty name',
       document: { name: '' },
-      messages: ['spec.target.name: the name is empty'],
+      messages: ['spec.target.name: the restore point name is empty'],
     },
     {
       name: 'immediate: false',
@@ -238,38 +238,38 @@ describe('restore target', () => {
       messages: ['spec.target.immediate: immediate can only be true'],
     },
     {
-      name: 'exclusive where PostgreSQL does not know it',
+      name: 'exclusive with a restore point',
       document: { name: 'a', exclusive: true },
-      messages: ['spec.target.exclusive: exclusive means nothing with name'],
+      messages: ['spec.target.exclusive: exclusive cannot be combined with name'],
     },
     {
       name: 'a pause at the end of the WAL',
       document: { latest: true, action: 'pause' },
       messages: [
-        'spec.target.action: PostgreSQL cannot pause at latest: at the end of the WAL it is promoted',
+        'spec.target.action: action pause cannot be combined with latest, because PostgreSQL always promotes at the end of the WAL',
       ],
     },
     {
-      name: 'everything at once',
+      name: 'several errors at once',
       document: { lsn: 'x', xid: 'y', timeline: 0, action: 'stop' },
       messages: [
-        'spec.target: it names 2 points: lsn, xid',
-        'spec.target.lsn: "x" is not a WAL position',
-        'spec.target.xid: "y" is not a transaction id',
-        'spec.target.timeline: "0" is not a timeline',
-        'spec.target.action: there is no action "stop"',
+        'spec.target: 2 recovery targets are specified: lsn, xid',
+        'spec.target.lsn: invalid LSN "x"',
+        'spec.target.xid: invalid transaction ID "y"',
+        'spec.target.timeline: invalid timeline "0"',
+        'spec.target.action: invalid recovery target action "stop"',
       ],
     },
   ];
   for (const { name, document, messages } of refused) {
-    it(`refuses ${name}`, () => expect(messagesOf(document)).to.deep.equal(messages));
+    it(`rejects ${name}`, () => expect(messagesOf(document)).to.deep.equal(messages));
   }
 
-  it('says how a time is written with its zone', () => {
+  it('suggests how to add a time zone', () => {
     expect(hintsOf({ time: '2026-11-21 17:14:59' })).to.include('2026-11-21T17:14+02:00');
   });
 
-  it('names the place where the target was written', () => {
+  it('reports errors at the given path', () => {
     const parsed = parseTarget({}, '--to');
     expect(parsed.kind === 'findings' && parsed.findings[0]?.path).to.equal('--to');
   });

@@ -26,25 +26,25 @@ const before = (lsn: string): Stop => ({ lsn, isIncluded: false });
 const behind = (lsn: string): Stop => ({ lsn, isIncluded: true });
 const HALF_DONE = { kind: 'half done', what: 'DROP DATABASE', beforeLsn: '0/2000028' };
 
-describe('the data where a recovery stops', () => {
+describe('a recovery stop point', () => {
   for (const { version, text } of [
     { version: 17, text: DROP },
     { version: 15, text: DROP_15 },
   ]) {
     for (const { name, stop, verdict } of [
       { name: 'before it began', stop: before('0/2000028'), verdict: { kind: 'whole' } },
-      { name: 'behind its first record', stop: behind('0/2000028'), verdict: HALF_DONE },
-      { name: 'while it makes its checkpoint', stop: before('0/2000140'), verdict: HALF_DONE },
+      { name: 'after its first record', stop: behind('0/2000028'), verdict: HALF_DONE },
+      { name: 'during its checkpoint', stop: before('0/2000140'), verdict: HALF_DONE },
       { name: 'just before its commit', stop: before('0/20001F8'), verdict: HALF_DONE },
-      { name: 'behind its commit', stop: behind('0/20001F8'), verdict: { kind: 'whole' } },
+      { name: 'after its commit', stop: behind('0/20001F8'), verdict: { kind: 'whole' } },
     ]) {
-      it(`is judged for a DROP DATABASE of PostgreSQL ${version}: ${name}`, () => {
+      it(`is checked against a DROP DATABASE on PostgreSQL ${version}: ${name}`, () => {
         expect(judgeStop(marksOf(text), stop)).to.deep.equal(verdict);
       });
     }
   }
 
-  it('is as it was when the DROP DATABASE had been cut short by a crash', () => {
+  it('is safe after a DROP DATABASE that a crash interrupted', () => {
     const start =
       'rmgr: XLOG        len (rec/tot):    114/   114, tx:          0, lsn: 0/02000300, prev 0/02000158, desc: CHECKPOINT_SHUTDOWN redo 0/2000300; tli 1; shutdown';
     const cut = DROP.split('\n').slice(0, 7).join('\n');
@@ -53,7 +53,7 @@ describe('the data where a recovery stops', () => {
     });
   });
 
-  it('is not known while a transaction is under way that began further back', () => {
+  it('cannot be evaluated while a transaction from earlier WAL is running', () => {
     const marks: readonly WalMark[] = [
       { kind: 'running', lsn: '0/2000000', xids: ['700'] },
       { kind: 'end', lsn: '0/2000100', xid: '701', at: '2026-12-18T17:00:00Z', isCommit: true },
@@ -64,11 +64,11 @@ describe('the data where a recovery stops', () => {
     expect(judgeStop([earlier, ...marks], stop)).to.deep.equal({ kind: 'whole' });
   });
 
-  it('lacks what was committed while the database was being dropped', () => {
+  it('excludes commits made during the DROP DATABASE', () => {
     expect(commitsBetween(marksOf(DROP), before('0/2000028'), before('0/20001F8'))).to.equal(1);
   });
 
-  it('reads prepared transactions by their own numbers, and names of restore points', () => {
+  it('parses prepared transaction IDs and restore point names', () => {
     const lines = [
       'rmgr: Transaction len (rec/tot):     60/    60, tx:          0, lsn: 0/02000140, prev 0/02000120, desc: COMMIT_PREPARED 77: 2026-12-18 17:42:12.300000 UTC',
       'rmgr: XLOG        len (rec/tot):     98/    98, tx:          0, lsn: 0/02000870, prev 0/02000848, desc: RESTORE_POINT before, the: change',

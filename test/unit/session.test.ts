@@ -11,7 +11,7 @@ const read = (options: string): Readonly<Record<string, string>> =>
   );
 
 describe("the options of pgswarm's sessions", () => {
-  it('are read as they are meant', () => {
+  it('are escaped correctly', () => {
     expect(read(sessionOptions('superuser', 17))).to.deep.include({
       default_transaction_isolation: 'read committed',
       session_preload_libraries: '',
@@ -20,14 +20,14 @@ describe("the options of pgswarm's sessions", () => {
     });
   });
 
-  it('have nothing that an earlier version does not know', () => {
+  it('omit settings that the version does not support', () => {
     expect(read(sessionOptions('superuser', 16))).not.to.have.any.keys(
       'event_triggers',
       'transaction_timeout',
     );
   });
 
-  it('have nothing that only a superuser may ask for, where another role does', () => {
+  it('omit superuser-only settings for other roles', () => {
     expect(read(sessionOptions('replication', 17))).not.to.have.any.keys(
       'event_triggers',
       'session_preload_libraries',
@@ -35,7 +35,7 @@ describe("the options of pgswarm's sessions", () => {
     );
   });
 
-  it('leave programs how values are written, and take what is asked for on top', () => {
+  it('leave output formats to client programs and allow overrides', () => {
     const options = read(sessionOptions('program', 17, { statement_timeout: '600000' }));
     expect(options).to.include({ statement_timeout: '600000', role: 'none' });
     expect(options).not.to.have.any.keys('search_path', 'DateStyle', 'TimeZone');

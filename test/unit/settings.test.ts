@@ -51,18 +51,18 @@ function valueOf(text: string, name: string): string | undefined {
   return line?.slice(name.length + 3);
 }
 
-describe('settings from before', () => {
+describe('limits in an existing configuration', () => {
   const before = renderSettings(settings({ parameters: { Max_Connections: '40' } }), machine());
   const raised = (primary: Readonly<Record<string, number>>, name: string): string | undefined =>
     valueOf(withLimitsOf(primary, before), name);
 
-  it('are raised to what the primary has higher by now', () => {
+  it("are raised to the primary's values", () => {
     expect(raised({ max_connections: 60 }, 'max_connections')).to.equal("'60'");
     expect(raised({ max_prepared_transactions: 5 }, 'max_prepared_transactions')).to.equal("'5'");
     expect(raised({ max_wal_senders: 17 }, 'max_wal_senders')).to.equal("'17'");
   });
 
-  it('are not touched where they are enough', () => {
+  it('are unchanged if they are high enough', () => {
     const enough = { max_connections: 40, max_worker_processes: 8, max_wal_senders: 10 };
     expect(withLimitsOf(enough, before)).to.equal(before);
     const twice = withLimitsOf({ max_connections: 60 }, before);
@@ -72,7 +72,7 @@ describe('settings from before', () => {
 });
 
 describe('generated configuration', () => {
-  it('is this text', () => {
+  it('matches the expected text', () => {
     const parameters = { work_mem: '8MB', max_connections: '200' };
     expect(renderSettings(settings({ parameters }), machine())).to.equal(`\
 # Written by pgswarm from the spec. Changes made here are lost.
@@ -116,14 +116,14 @@ wal_sender_timeout = '5s'
 `);
   });
 
-  it('closes a segment early only for whoever waits for whole ones', () => {
+  it('forces segment switches only for archive-fed standbys', () => {
     const timeout = (changes: Parameters<typeof settings>[0]): string =>
       /^archive_timeout = .*$/m.exec(renderSettings(settings(changes), machine()))?.[0] ?? '';
     expect(timeout({})).to.equal("archive_timeout = '300s'");
     expect(timeout({ leavesSegmentsOpen: true })).to.equal("archive_timeout = '0s'");
   });
 
-  it('lets subscribers wait, and copies slots, unless the user says otherwise', () => {
+  it('configures slot synchronization, which the user can override', () => {
     const entry = renderEntry();
     expect(entry.indexOf('pgswarm-subscribers.conf')).to.be.below(entry.indexOf("'pgswarm.conf'"));
     for (const slots of [[], ['pgswarm_pg2'], ['pgswarm_pg2', 'pgswarm_pg3']]) {
@@ -137,7 +137,7 @@ wal_sender_timeout = '5s'
     expect(valueOf(isolated, 'sync_replication_slots')).to.equal("'off'");
   });
 
-  it('names the upstream in a file of its own', () => {
+  it('configures the upstream in a separate file', () => {
     expect(renderEntry()).to.include("include_if_exists 'pgswarm-upstream.conf'");
     expect(renderUpstream(upstream, machine())).to.equal(`\
 # Written by pgswarm from the spec. Changes made here are lost.
@@ -146,7 +146,7 @@ primary_slot_name = 'pgswarm_pg1'
 `);
   });
 
-  it('finds in that file whom the standby has followed', () => {
+  it('parses the upstream from its file', () => {
     const systemIdentifier = '7';
     const before = { ...upstream, server: 'pg2', systemIdentifier };
     for (const each of [before, { ...before, address: '10.0.200.3' }]) {
@@ -157,7 +157,7 @@ primary_slot_name = 'pgswarm_pg1'
     expect(parseUpstream('', systemIdentifier)).to.equal(null);
   });
 
-  it('renames no segment of WAL until the server is a primary, whatever the user wishes', () => {
+  it('disables WAL recycling until promotion, regardless of user settings', () => {
     const entry = renderEntry();
     expect(entry.indexOf('pgswarm-recovery.conf')).to.be.greaterThan(
       entry.indexOf("'pgswarm.conf'"),
@@ -166,7 +166,7 @@ primary_slot_name = 'pgswarm_pg1'
     expect(valueOf(renderRecovery({ isPrimary: true }), 'wal_recycle')).to.equal(undefined);
   });
 
-  it('begins a segment without zeros only where a switchover is near', () => {
+  it('disables zero-filling only just before a switchover', () => {
     for (const isPrimary of [true, false]) {
       const near = renderRecovery({ isPrimary, isAboutToChange: true });
       expect(valueOf(near, 'wal_init_zero')).to.equal("'off'");
@@ -174,14 +174,14 @@ primary_slot_name = 'pgswarm_pg1'
     }
   });
 
-  it('looks no name up when the upstream has said where it is', () => {
+  it("avoids DNS lookups if the upstream's address is known", () => {
     const text = renderUpstream({ ...upstream, address: '10.0.200.3' }, machine());
     expect(valueOf(text, 'primary_conninfo')).to.match(
       /^'host=pg2 hostaddr=10\.0\.200\.3 port=5432/,
     );
   });
 
-  it('is late where the server is to be, and streams from nobody when the archives feed it', () => {
+  it('applies the delay and disables streaming for an archive-fed standby', () => {
     const late = { replication: 'archive', hotStandby: false, applyDelayMs: 3_600_000 } as const;
     const text = renderSettings(settings({ late }), machine());
     expect(valueOf(text, 'hot_standby')).to.equal("'off'");
@@ -194,7 +194,7 @@ primary_slot_name = 'pgswarm_pg1'
     expect(valueOf(shipped, 'primary_slot_name')).to.equal("''");
   });
 
-  it('admits the replication role from the network of the cluster only, before the user says anything', () => {
+  it("restricts the replication role to the cluster's network, ahead of user rules", () => {
     const hba = ['host all all 0.0.0.0/0 scram-sha-256'];
     expect(renderHba(settings({ hba }))).to.equal(`\
 # Written by pgswarm from the spec. Changes made here are lost.
@@ -213,7 +213,7 @@ host all all 0.0.0.0/0 scram-sha-256
 `);
   });
 
-  it('lets superusers in from the operators’ network, once somebody has asked for it', () => {
+  it("admits superusers from the operators' network on request", () => {
     const more = renderHba(settings({}), ['10.0.1.0/24']).split('\n');
     const lines = more.filter((line) => line.includes('pgswarm_superuser'));
     expect(lines.map((line) => line.replaceAll(/ +/g, ' '))).to.deep.equal([
@@ -222,7 +222,7 @@ host all all 0.0.0.0/0 scram-sha-256
     ]);
   });
 
-  it('lets the user replace defaults, but not what pgswarm relies on', () => {
+  it('lets the user override defaults but not managed parameters', () => {
     const parameters = { JIT: 'on', Port: '1', wal_level: 'logical', max_wal_senders: '3' };
     const text = renderSettings(settings({ parameters }), machine());
     expect(valueOf(text, 'jit')).to.equal("'on'");
@@ -231,13 +231,13 @@ host all all 0.0.0.0/0 scram-sha-256
     expect(valueOf(text, 'wal_level')).to.equal("'logical'");
   });
 
-  it('has the short times of a stream on standbys only', () => {
+  it('sets short WAL receiver timeouts only on standbys', () => {
     expect(valueOf(renderRecovery({ isPrimary: false }), 'wal_receiver_timeout')).to.equal("'5s'");
     const primary = `${renderSettings(settings({}), machine())}${renderRecovery({ isPrimary: true })}`;
     expect(valueOf(primary, 'wal_receiver_timeout')).to.equal(undefined);
   });
 
-  it('keeps connections for itself, unless there are hardly any', () => {
+  it('reserves superuser connections unless max_connections is very low', () => {
     const reserved = (parameters: Readonly<Record<string, string>>): string | undefined =>
       valueOf(
         renderSettings(settings({ parameters }), machine()),
@@ -280,7 +280,7 @@ host all all 0.0.0.0/0 scram-sha-256
     });
   }
 
-  it('has no setting that the version does not know', () => {
+  it('omits settings that the version does not support', () => {
     const text = renderSettings(settings(), machine({ majorVersion: 15 }));
     expect(valueOf(text, 'allow_alter_system')).to.equal(undefined);
   });

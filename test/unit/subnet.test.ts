@@ -30,55 +30,55 @@ const addressesOf = ({ first, prefix }: Subnet): Set<number> =>
 
 describe('subnet', () => {
   for (const { name, text, message, hint } of [
-    { name: 'no prefix', text: '10.0.0.0', message: '"10.0.0.0" is not an IPv4 subnet' },
-    { name: 'IPv6', text: 'fd00::/64', message: '"fd00::/64" is not an IPv4 subnet' },
-    { name: 'nothing', text: '', message: '"" is not an IPv4 subnet' },
+    { name: 'no prefix', text: '10.0.0.0', message: 'invalid IPv4 subnet "10.0.0.0"' },
+    { name: 'IPv6', text: 'fd00::/64', message: 'invalid IPv4 subnet "fd00::/64"' },
+    { name: 'nothing', text: '', message: 'invalid IPv4 subnet ""' },
     {
       name: 'a number over 255',
       text: '10.0.256.0/24',
-      message: '"10.0.256.0/24" is not an IPv4 subnet: each part is a number from 0 to 255',
+      message: 'invalid IPv4 subnet "10.0.256.0/24": each octet must be a number from 0 to 255',
     },
     {
-      name: 'a number that some read as octal',
+      name: 'an octet with a leading zero',
       text: '10.0.010.0/24',
-      message: '"10.0.010.0/24" is not an IPv4 subnet: each part is a number from 0 to 255',
+      message: 'invalid IPv4 subnet "10.0.010.0/24": each octet must be a number from 0 to 255',
     },
     {
       name: 'a prefix over 32',
       text: '10.0.0.0/33',
-      message: '"10.0.0.0/33" is not an IPv4 subnet: the prefix is at most 32',
+      message: 'invalid IPv4 subnet "10.0.0.0/33": the prefix length must be at most 32',
     },
     {
-      name: 'an address inside',
+      name: 'an address with host bits set',
       text: '10.0.200.5/24',
-      message: '"10.0.200.5/24" is an address inside a subnet, not the subnet',
-      hint: 'write 10.0.200.0/24',
+      message: 'invalid IPv4 subnet "10.0.200.5/24": the address has host bits set',
+      hint: 'use 10.0.200.0/24',
     },
     {
       name: 'a line break',
       text: '10.0.0.0/24\n',
-      message: '"10.0.0.0/24\\n" is not an IPv4 subnet',
+      message: 'invalid IPv4 subnet "10.0.0.0/24\\n"',
     },
   ]) {
-    it(`refuses ${name}`, () => {
+    it(`rejects ${name}`, () => {
       const parsed = parseSubnet(text);
       expect(parsed).to.deep.include({ kind: 'problem', message });
       if (hint !== undefined) expect(parsed).to.deep.include({ hint });
     });
   }
 
-  it('reads the largest and the last', () => {
+  it('parses boundary values', () => {
     expect(subnet('0.0.0.0/0')).to.deep.equal({ first: 0, prefix: 0 });
     expect(subnet('255.255.255.255/32')).to.deep.equal({ first: 2 ** 32 - 1, prefix: 32 });
     expect(sizeOf(subnet('0.0.0.0/0'))).to.equal(2 ** 32);
   });
 
-  it('sees that everything overlaps the whole space', () => {
+  it('detects overlap with 0.0.0.0/0 but not between adjacent subnets', () => {
     expect(overlaps(subnet('0.0.0.0/0'), subnet('255.255.255.255/32'))).to.equal(true);
     expect(overlaps(subnet('10.0.200.0/24'), subnet('10.0.201.0/24'))).to.equal(false);
   });
 
-  it('reads back every subnet that it writes', () => {
+  it('round-trips every subnet', () => {
     fc.assert(
       fc.property(
         fc.nat({ max: 2 ** 32 - 1 }),
@@ -92,7 +92,7 @@ describe('subnet', () => {
     );
   });
 
-  it('finds overlap and containment where single addresses do', () => {
+  it('agrees with address enumeration on overlap and containment', () => {
     fc.assert(
       fc.property(SUBNETS, SUBNETS, (a, b) => {
         const [ofA, ofB] = [addressesOf(a), addressesOf(b)];
@@ -104,7 +104,7 @@ describe('subnet', () => {
     );
   });
 
-  it('knows the addresses that are in it', () => {
+  it('checks whether it contains an address', () => {
     const found = ['10.0.200.7', '10.0.201.7', 'fe80::1', ''].map((each) =>
       isIn('10.0.200.0/24', each),
     );

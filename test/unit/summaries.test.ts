@@ -13,7 +13,7 @@ const stuck: Summarizer = {
 };
 
 describe('the WAL summarizer', () => {
-  it('keeps up when it runs and has read all but the rest of a page', () => {
+  it('is caught up if it is running and near the end of the WAL', () => {
     expect(keepsUp({ ...stuck, readLsn: '0/1B000060' })).to.equal(true);
     expect(keepsUp({ ...stuck, readLsn: '0/1AFFF000' })).to.equal(true);
     expect(keepsUp(stuck)).to.equal(false);
@@ -21,14 +21,14 @@ describe('the WAL summarizer', () => {
     expect(keepsUp({ ...stuck, readLsn: null })).to.equal(false);
   });
 
-  it('is stuck when it has much to read, and reads nothing', () => {
+  it('is stuck if it lags and makes no progress', () => {
     expect(isStuck(stuck, { ...stuck, walLsn: '0/1C000000' })).to.equal(true);
     expect(isStuck(stuck, { ...stuck, readLsn: '0/E000000' })).to.equal(false);
     expect(isStuck({ ...stuck, walLsn: '0/D0000A0' }, stuck)).to.equal(false);
     expect(isStuck(stuck, { ...stuck, isOn: false })).to.equal(false);
   });
 
-  it('may begin when nothing of an older timeline is left', () => {
+  it('may start once no WAL of an older timeline remains', () => {
     expect(mayBegin({ ...stuck, timelines: 1 })).to.equal(true);
     expect(mayBegin(stuck)).to.equal(false);
   });

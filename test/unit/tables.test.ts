@@ -52,7 +52,7 @@ const PUBLICATIONS: readonly {
   readonly statements: readonly string[];
 }[] = [
   {
-    what: 'is made, and noted',
+    what: 'is created and recorded as managed',
     seen: null,
     given: [],
     statements: [
@@ -60,15 +60,15 @@ const PUBLICATIONS: readonly {
       NOTED,
     ],
   },
-  { what: 'that is as declared needs nothing', statements: [] },
+  { what: 'that matches the spec is unchanged', statements: [] },
   {
-    what: 'has every table without a list',
+    what: 'includes all tables if none are listed',
     wanted: { tables: [], publish: ['insert'] },
     seen: null,
     statements: [`create publication "sales" for all tables with (publish = 'insert')`],
   },
   {
-    what: 'is made anew when it had every table',
+    what: 'is recreated if it was FOR ALL TABLES',
     seen: { hasAllTables: true, tables: [] },
     statements: [
       'drop publication "sales"',
@@ -76,22 +76,22 @@ const PUBLICATIONS: readonly {
     ],
   },
   {
-    what: 'gets back a table that somebody has taken out',
+    what: 'regains a manually removed table',
     seen: { tables: PUBLISHED.tables.slice(1) },
     statements: [`alter publication "sales" set ${CONTENTS}`],
   },
   {
-    what: 'keeps a child that came with its table',
+    what: 'keeps an implicitly added child table',
     seen: { tables: [...PUBLISHED.tables, { ...orders, table: 'old', isInherited: true }] },
     statements: [],
   },
   {
-    what: 'has the schemas of the spec as well',
+    what: 'includes the declared schemas',
     wanted: { schemas: ['archive'] },
     statements: [`alter publication "sales" set ${CONTENTS}, tables in schema "archive"`],
   },
   {
-    what: 'goes with the spec',
+    what: 'is dropped when removed from the spec',
     wanted: null,
     statements: [
       'drop publication "sales"',
@@ -136,38 +136,42 @@ const SUBSCRIPTIONS: readonly {
   readonly problem?: RegExp;
 }[] = [
   {
-    what: 'is made with a slot that outlives a change of primary',
+    what: 'is created with a failover slot',
     statements: [create('failover = true, ')],
   },
   {
-    what: 'is made without that where either side does not know it',
+    what: 'is created without a failover slot if the publisher runs version 16',
     publisher: { version: 160_004 },
     statements: [create('')],
   },
-  { what: 'is made without that on 16', majorVersion: 16, statements: [create('')] },
   {
-    what: 'uses the slot of an attempt that was cut short',
+    what: 'is created without a failover slot if the subscriber runs version 16',
+    majorVersion: 16,
+    statements: [create('')],
+  },
+  {
+    what: 'reuses the slot of an interrupted attempt',
     publisher: { slot: { ...SLOT, isActive: false } },
     statements: [create('create_slot = false, failover = true, ')],
   },
   {
-    what: 'does not go on from a slot that is lost',
+    what: 'does not reuse an invalidated slot',
     publisher: { slot: { ...SLOT, isActive: false, isLost: true } },
     statements: [],
     problem:
-      /is lost, and in the way of a new one: SELECT pg_drop_replication_slot\('reports_sales_1'\)/,
+      /invalidated slot with the same name exists\. Run on the publisher: SELECT pg_drop_replication_slot\('reports_sales_1'\)/,
   },
   {
-    what: 'leaves a slot alone that somebody reads from',
+    what: 'does not reuse an active slot',
     publisher: { slot: SLOT },
     statements: [],
-    problem: /^somebody else reads from its slot/,
+    problem: /^replication slot reports_sales_1 on the publisher is in use/,
   },
   {
-    what: 'does not wait for itself',
+    what: 'to the same cluster is rejected',
     publisher: { startedAt: '7.1' },
     statements: [],
-    problem: /^the publisher is this cluster itself/,
+    problem: /^a cluster cannot subscribe to itself/,
   },
   {
     what: 'waits for its publication',
@@ -179,16 +183,15 @@ const SUBSCRIPTIONS: readonly {
     what: 'waits for its tables',
     tables: { ...BEGIN, missing: [orders] },
     statements: [],
-    problem: /^the database reports has no table "public"."orders": create it/,
+    problem: /^database reports has no table "public"."orders"\. Create each missing table/,
   },
   {
-    what: 'copies no row beside itself',
+    what: 'does not copy into a non-empty table without a key',
     tables: { ...BEGIN, filled: [orders] },
     statements: [],
-    problem:
-      /^in the database reports there are rows in "public"."orders", which has no primary key/,
+    problem: /^table "public"."orders" in database reports is not empty and has no primary key/,
   },
-  { what: 'that is as declared needs nothing', seen: {}, statements: [] },
+  { what: 'that matches the spec is unchanged', seen: {}, statements: [] },
   {
     what: 'gets a new connection, publication and table',
     seen: { connection: 'host=b', publications: ['old'], synchronousCommit: 'off' },
@@ -201,7 +204,7 @@ const SUBSCRIPTIONS: readonly {
     ],
   },
   {
-    what: 'that somebody has disabled takes no new table',
+    what: 'that is disabled is not refreshed',
     seen: { isEnabled: false },
     tables: BEGIN,
     statements: [],
@@ -222,20 +225,34 @@ const STANDSTILLS: readonly {
     seen: { isEnabled: false },
     problem: /ALTER SUBSCRIPTION "sales" ENABLE/,
   },
-  { what: 'that its slot is gone', slot: null, problem: /^its slot reports_sales_1 is gone/ },
   {
-    what: 'that its slot is lost',
-    slot: { ...SLOT, isLost: true },
-    problem: /is lost on the publ/,
+    what: 'that its slot is gone',
+    slot: null,
+    problem: /^replication slot reports_sales_1 no longer exists/,
   },
-  { what: "PostgreSQL's words", words: 'duplicate key', problem: /^duplicate key$/, mayPass: true },
-  { what: 'that no worker runs', seen: { hasWorker: false }, problem: /^no worker/, mayPass: true },
+  {
+    what: 'that its slot was invalidated',
+    slot: { ...SLOT, isLost: true },
+    problem: /was invalidated on the publisher/,
+  },
+  {
+    what: "PostgreSQL's error message",
+    words: 'duplicate key',
+    problem: /^duplicate key$/,
+    mayPass: true,
+  },
+  {
+    what: 'that no worker runs',
+    seen: { hasWorker: false },
+    problem: /^no apply worker/,
+    mayPass: true,
+  },
 ];
 
 const checked = (spec: SpecDraft): readonly string[] =>
   checkLogical(spec).map(({ path, message }) => `${path}: ${message}`);
 
-describe('tables that are replicated by themselves', () => {
+describe('logical replication', () => {
   for (const { what, wanted = {}, seen = {}, given = ['sales'], statements } of PUBLICATIONS) {
     it(`a publication ${what}`, () => {
       const change = publicationChange(
@@ -248,14 +265,14 @@ describe('tables that are replicated by themselves', () => {
     });
   }
 
-  it('a publication of a person is not noted, and so not dropped', () => {
+  it('a manually created publication is not recorded as managed', () => {
     const { given } = publicationChange(PUBLICATION, PUBLICATION, { seen: PUBLISHED, given: [] });
     expect(given).to.deep.equal([]);
     expect(givenIn('["sales", 5]')).to.deep.equal(['sales']);
     expect(givenIn('a person was here')).to.deep.equal([]);
   });
 
-  it('names of tables are read as people write them', () => {
+  it('parses quoted and unquoted table names', () => {
     expect(tableIn('public.Order Lines')).to.deep.equal({ schema: 'public', table: 'Order Lines' });
     expect(tableIn('"v1.0"."a""b"')).to.deep.equal({ schema: 'v1.0', table: 'a"b' });
     for (const text of ['orders', 'shop.public.orders', 'public.', '"a".b"']) {
@@ -281,7 +298,7 @@ describe('tables that are replicated by themselves', () => {
   }
 
   for (const { what, seen, slot = SLOT, words = null, problem, mayPass = false } of STANDSTILLS) {
-    it(`a subscription says ${what}`, () => {
+    it(`a subscription reports ${what}`, () => {
       const trouble = standstillOf({ ...SEEN, ...seen }, { publisher: { slot }, words });
       if (problem === null) return expect(trouble).to.equal(null);
       expect(trouble?.problem).to.match(problem);
@@ -289,7 +306,7 @@ describe('tables that are replicated by themselves', () => {
     });
   }
 
-  it('a subscription is dropped with its slot, and without one that is gone', () => {
+  it('a subscription is dropped whether or not its slot exists', () => {
     expect(dropStatements(SEEN, { slot: SLOT })).to.deep.equal(['drop subscription "sales"']);
     expect(dropStatements(SEEN, { slot: null })).to.deep.equal([
       'alter subscription "sales" disable',
@@ -298,16 +315,18 @@ describe('tables that are replicated by themselves', () => {
     ]);
   });
 
-  it('the data of another cluster has subscriptions that are not ours', () => {
+  it('subscriptions restored from another cluster are not managed', () => {
     const of = (cluster: string, systemIdentifier: string): string =>
       slotOf({ cluster, systemIdentifier }, { database: 'reports', name: 'Sales 2026' });
     expect(of('reports', '1')).to.match(/^reports_sales_2026_[0-9a-f]{12}$/);
     expect(new Set([of('reports', '1'), of('reports', '2'), of('ledger', '1')]).size).to.equal(3);
-    expect(foreignProblem({ slot: of('reports', '2') }, SEEN)).to.match(/^it was made by hand, or/);
+    expect(foreignProblem({ slot: of('reports', '2') }, SEEN)).to.match(
+      /^the existing subscription was created manually or/,
+    );
     expect(foreignProblem(WANTED, SEEN)).to.equal(null);
   });
 
-  it('the connection names every host, and no password', () => {
+  it('the connection string lists every host and no password', () => {
     const text = renderPublisher(
       {
         ...{ hosts: ['db1', '[2001:db8::1]:6432'], database: 'shop', user: 'copy' },
@@ -322,7 +341,7 @@ describe('tables that are replicated by themselves', () => {
     expect(text).not.to.include('secret');
   });
 
-  it('the words of a worker are those of its subscription, and only of late', () => {
+  it('attributes recent worker errors to their subscription', () => {
     const words = new SubscriptionWords();
     const say = (backend: string, level: string, message: string, pid = '7'): void =>
       words.add({ severity: 'info', level, message, fields: { pid, backend } }, 1000);
@@ -340,22 +359,22 @@ describe('tables that are replicated by themselves', () => {
     expect(words.of('sales', 60_000)).to.equal(null);
   });
 
-  it('what no schema can say is refused', () => {
+  it('rejects errors that the schema cannot detect', () => {
     const publications = [
       { name: 'sales', tables: ['orders'] },
       { name: 'sales', database: 'app' },
     ];
     expect(checked({ postgres: { version: 17 }, publications })).to.deep.equal([
-      'spec.publications[1].name: "sales" is there already, in the same database',
-      'spec.publications[0].tables[0]: "orders" is not the name of a table',
-      'spec.publications: nobody can subscribe: the WAL does not say enough',
+      'spec.publications[1].name: "sales" is declared more than once in the same database',
+      'spec.publications[0].tables[0]: invalid table name "orders"',
+      'spec.publications: publications require wal_level to be logical',
     ]);
     const postgres = { version: 17, parameters: { WAL_Level: 'logical' } } as const;
     expect(checked({ postgres, publications: publications.slice(1) })).to.deep.equal([]);
     const subscriptions = [{ name: 'ü'.repeat(32) }];
     expect(checked({ postgres: { version: 15 }, subscriptions })).to.deep.equal([
-      `spec.subscriptions[0].name: "${'ü'.repeat(32)}" has more than 63 bytes`,
-      'spec.subscriptions: PostgreSQL 15 applies what it receives as a superuser, triggers of other roles as well',
+      `spec.subscriptions[0].name: the name "${'ü'.repeat(32)}" is longer than 63 bytes`,
+      "spec.subscriptions: subscriptions are not supported on PostgreSQL 15, which applies changes and runs other roles' triggers as a superuser",
     ]);
     const many = ['a', 'b', 'c', 'd'].map((name) => ({ name }));
     expect(checked({ postgres, subscriptions: many })).to.have.length(1);
