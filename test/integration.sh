@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# `npm run test:integration -- [FILE...]`: the tests with real PostgreSQL, all of them or these files,
-# against the one that the product image ships, whatever this machine has.
+# `npm run test:integration -- [FILE...]` runs all integration tests, or only the given files. They
+# use the PostgreSQL in the product image, regardless of what is installed locally.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bash test/object-stores.sh
-# Real servers mostly wait, so that four files share two processors well. The longest are begun first:
-# two that wait most, then the others by their size.
+# The tests mostly wait, so four files can share two CPUs. The slowest files start first: the two
+# that wait longest, then the rest by size.
 waiting=$(ls test/integration/{restore-quiet,contents}.test.ts)
 [ $# -gt 0 ] || set -- $waiting $(ls -S test/integration/*.test.ts | grep -vF "$waiting")
-# In that container only: most of what a new server costs there is initdb.
+# Replace initdb inside the test container, because it dominates the cost of creating a server.
 copying='
   for bin in /usr/lib/postgresql/*/bin; do
     mv "$bin/initdb" "$bin/initdb.postgresql"

@@ -1,6 +1,6 @@
 /**
- * Each alert, by promtool over made-up series: it fires when it should, and is quiet on the other
- * side of its bound, and before its time.
+ * Tests each alert with promtool and synthetic series. An alert must fire when expected, but not
+ * below its threshold or before its `for` duration has elapsed.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,23 +10,23 @@ import { parseDuration } from '../../src/core/spec/quantities';
 import { alertRules, MONITORING } from '../support/monitoring';
 import { findPrometheus, promtool } from './support/prometheus';
 
-/** Values by series: `0x40` stays 0 for 40 steps of 15 s; `_` is a scrape without it. */
+/** Values for each series. `0x40` repeats 0 for 40 steps of 15 s, and `_` is a missing sample. */
 type World = Readonly<Record<string, string>>;
 
 interface Row {
   readonly alert: string;
-  /** What it says of `orders`; null: nothing. */
+  /** The expected summary, or null if the alert must not fire. */
   readonly says: string | null;
   readonly world: World;
-  /** When it is looked at; otherwise a minute after the time that the alert waits. */
+  /** The evaluation time. Defaults to one minute after the alert's `for` duration. */
   readonly at?: string;
-  /** Besides the severity. */
+  /** The expected labels, apart from the severity. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly name?: string;
 }
 
 const OPERATOR = '{cluster="orders", instance="pgswarm_operator@n1"';
-/** Five hours. */
+/** Repeats a value for five hours. */
 const FOR_LONG = 'x1200';
 const condition = (type: string, value: string): World => ({
   [`pgswarm_cluster_condition${OPERATOR}, type="${type}"}`]: value,
@@ -47,23 +47,29 @@ const whole = { labels: {} } as const;
 const PG1 = { labels: { cluster: 'orders', server: 'pg1' } } as const;
 const PG2 = { labels: { cluster: 'orders', server: 'pg2' } } as const;
 
-/** One of those that follow a condition. */
+/** Builds the test cases for an alert that is based on a condition. */
 const ofCondition = (alert: string, type: string, says: string): readonly Row[] => [
   { alert, says, world: condition(type, `0${FOR_LONG}`) },
-  { alert, says: null, name: 'when all is well', world: condition(type, `1${FOR_LONG}`) },
+  { alert, says: null, name: 'when the condition is true', world: condition(type, `1${FOR_LONG}`) },
   {
-    ...{ alert, says: null, name: 'before its time', world: condition(type, `0${FOR_LONG}`) },
+    ...{
+      alert,
+      says: null,
+      name: 'before its duration has elapsed',
+      world: condition(type, `0${FOR_LONG}`),
+    },
     at: `${secondsOf(alert) - 30}s`,
   },
   {
     alert,
     says: null,
-    name: 'of a condition that is not its own',
+    name: 'for an unrelated condition',
     world: condition(type === 'Ready' ? 'SpecValid' : 'Ready', `0${FOR_LONG}`),
   },
 ];
 
-const NO_LEADER = 'pgswarm: no operator leads, nothing is decided and nobody would take over';
+const NO_LEADER =
+  'pgswarm: there is no leading operator, so reconciliation and failover are unavailable';
 const leader = (node: string, value: string): World => ({
   [`pgswarm_operator_leader{instance="pgswarm_operator@${node}"}`]: value,
 });
@@ -78,22 +84,22 @@ const rows: readonly Row[] = [
     alert: 'PgswarmNoLeader',
     says: NO_LEADER,
     ...whole,
-    name: 'when no operator is there',
+    name: 'when no operator is running',
     world: {},
     at: '2m',
   },
   {
-    ...{ alert: 'PgswarmNoLeader', says: null, name: 'while the leadership moves' },
+    ...{ alert: 'PgswarmNoLeader', says: null, name: 'during a leadership handover' },
     world: { ...leader('n1', '1x10 0x40'), ...leader('n2', '0x12 1x40') },
     at: '5m',
   },
   {
     alert: 'PgswarmNotMeasured',
-    says: 'pgswarm-orders-pg1@n1: Prometheus cannot ask it',
+    says: 'pgswarm-orders-pg1@n1: Prometheus could not scrape this target',
     world: up('0x60'),
     labels: { job: 'pgswarm', instance: 'pgswarm-orders-pg1@n1' },
   },
-  { alert: 'PgswarmNotMeasured', says: null, name: 'of one that answers', world: up('1x60') },
+  { alert: 'PgswarmNotMeasured', says: null, name: 'for a reachable target', world: up('1x60') },
   {
     alert: 'PgswarmNoPrimary',
     says: 'orders: no primary accepts writes',
@@ -104,61 +110,65 @@ const rows: readonly Row[] = [
     at: '1m',
   },
   {
-    ...{ alert: 'PgswarmNoPrimary', says: null, name: 'of a failover that ends in time' },
+    ...{ alert: 'PgswarmNoPrimary', says: null, name: 'for a short failover' },
     world: cluster('primary_up', '1x4 0 1x40'),
     at: '1m45s',
   },
   {
-    ...{ alert: 'PgswarmNoPrimary', says: null, name: 'of a cluster that is being created' },
+    ...{ alert: 'PgswarmNoPrimary', says: null, name: 'for a cluster that is being created' },
     world: { ...cluster('primary_up', '0x40'), ...cluster('phase', '1x40', ', phase="Creating"') },
     at: '5m',
   },
   ...ofCondition(
     'PgswarmNotRedundant',
     'ServersReady',
-    'orders: a standby is missing, or does not follow',
+    'orders: a standby is unavailable or is not replicating',
   ),
   ...ofCondition(
     'PgswarmNotSynchronous',
     'Synchronous',
-    'orders: commits are not on as many standbys as declared',
+    'orders: there are fewer synchronous standbys than configured',
   ),
   ...ofCondition(
     'PgswarmDatabasesDiffer',
     'DatabasesReady',
-    'orders: a role, database or extension is not as declared, or a subscription stands still',
+    'orders: a role, database or extension differs from the spec, or a subscription is stalled',
   ),
   ...ofCondition(
     'PgswarmOffSiteCopyBehind',
     'OffSiteCopy',
-    'orders: the copy off site does not go on',
+    'orders: off-site uploads are failing or lagging, or the off-site copy cannot be restored',
   ),
-  ...ofCondition('PgswarmEndpointDown', 'EndpointReady', 'orders: an endpoint takes no clients'),
+  ...ofCondition(
+    'PgswarmEndpointDown',
+    'EndpointReady',
+    'orders: an endpoint is not accepting connections',
+  ),
   {
     ...{ alert: 'PgswarmReplicationLag', says: 'orders: pg2 is 128MiB behind', ...PG2 },
     world: { ...server('lag_bytes', `${128 * MEGABYTE}x40`), ...server('late', '0x40') },
     at: '6m',
   },
   {
-    ...{ alert: 'PgswarmReplicationLag', says: null, name: 'of one that is close' },
+    ...{ alert: 'PgswarmReplicationLag', says: null, name: 'for lag below the threshold' },
     world: { ...server('lag_bytes', `${63 * MEGABYTE}x40`), ...server('late', '0x40') },
     at: '6m',
   },
   {
-    ...{ alert: 'PgswarmReplicationLag', says: null, name: 'of one that is delayed on purpose' },
+    ...{ alert: 'PgswarmReplicationLag', says: null, name: 'for a delayed standby' },
     world: { ...server('lag_bytes', `${128 * MEGABYTE}x40`), ...server('late', '1x40') },
     at: '6m',
   },
   {
     alert: 'PgswarmDataLost',
-    says: 'orders: the last change of primary has lost 2MiB of WAL',
+    says: 'orders: the last change of primary lost 2MiB of WAL',
     world: lost(2 * MEGABYTE),
   },
   {
     alert: 'PgswarmDataLost',
     name: 'when the loss is unknown',
     labels: { cluster: 'orders', loss: 'unknown' },
-    says: 'orders: loss unknown after a failover',
+    says: 'orders: a recent failover may have lost data',
     world: { ...lost(5), ...cluster('last_loss_timestamp_seconds', '0x40', ', loss="unknown"') },
   },
   {
@@ -168,11 +178,11 @@ const rows: readonly Row[] = [
     says: 'orders: a recent failover lost data',
     world: { ...lost(0), ...cluster('last_loss_timestamp_seconds', '0x40', ', loss="measured"') },
   },
-  { alert: 'PgswarmDataLost', says: null, name: 'when nothing was', world: lost(0) },
+  { alert: 'PgswarmDataLost', says: null, name: 'when no data was lost', world: lost(0) },
   { alert: 'PgswarmDataLost', says: null, name: 'two days later', world: lost(5, -2 * DAY) },
   {
     alert: 'PgswarmLeaseLost',
-    says: 'orders: pg1 has stopped itself, since nobody confirmed its lease',
+    says: 'orders: pg1 fenced itself because its lease expired',
     ...PG1,
     world: instance('fences_total', '0x20 1x100'),
     at: '7m',
@@ -190,70 +200,66 @@ const rows: readonly Row[] = [
     at: '20m',
   },
   {
-    ...{ alert: 'PgswarmPostgresCrashes', says: null, name: 'of the first one' },
+    ...{ alert: 'PgswarmPostgresCrashes', says: null, name: 'for a single crash' },
     world: instance('postmaster_crashes_total', '0x40 1x100'),
     at: '20m',
   },
-  ...ofCondition('PgswarmArchiveFailing', 'WalArchived', 'orders: WAL is not archived'),
+  ...ofCondition('PgswarmArchiveFailing', 'WalArchived', 'orders: WAL is not being archived'),
   ...ofCondition(
     'PgswarmRecoveryWindowGap',
     'RecoveryWindow',
-    'orders: not every point since the oldest backup can be restored',
+    'orders: the recovery window has a gap, so some points in time cannot be restored',
   ),
   ...ofCondition(
     'PgswarmBackupNotRecent',
     'BackupRecent',
-    'orders: the last backup has failed, or one is overdue',
+    'orders: the last backup failed, or a scheduled backup is overdue',
   ),
   {
     alert: 'PgswarmBackupTooOld',
-    says: 'orders: no base backup within 8 days',
+    says: 'orders: no base backup has completed in the last 8 days',
     world: backup(-8 * DAY, 1),
   },
   {
     alert: 'PgswarmBackupTooOld',
-    says: 'orders: no base backup within 8 days',
-    name: 'when there is none',
+    says: 'orders: no base backup has completed in the last 8 days',
+    name: 'when there is no backup',
     world: cluster('backups', `0${FOR_LONG}`, ', method="base"'),
   },
   {
-    ...{ alert: 'PgswarmBackupTooOld', says: null, name: 'of one that is a week old' },
+    ...{ alert: 'PgswarmBackupTooOld', says: null, name: 'for a week-old backup' },
     world: backup(-7 * DAY, 1),
   },
-  ...ofCondition(
-    'PgswarmDrillFailed',
-    'RestoreDrill',
-    'orders: the last restore test has not brought the data back',
-  ),
+  ...ofCondition('PgswarmDrillFailed', 'RestoreDrill', 'orders: the last restore drill failed'),
   {
     alert: 'PgswarmDrillTooOld',
-    says: 'orders: no restore test within 35 days',
+    says: 'orders: no restore drill has run in the last 35 days',
     world: cluster('drill_last_timestamp_seconds', `${-35 * DAY}${FOR_LONG}`),
   },
   {
-    ...{ alert: 'PgswarmDrillTooOld', says: null, name: 'of one that is a month old' },
+    ...{ alert: 'PgswarmDrillTooOld', says: null, name: 'for a month-old drill' },
     world: cluster('drill_last_timestamp_seconds', `${-30 * DAY}${FOR_LONG}`),
   },
-  { alert: 'PgswarmDrillTooOld', says: null, name: 'where there was none', world: {} },
+  { alert: 'PgswarmDrillTooOld', says: null, name: 'when no drill has run', world: {} },
   ...(['Data', 'Archive'] as const).flatMap((volume): readonly Row[] => {
     const alert = `Pgswarm${volume}VolumeFilling`;
     const which = `${volume === 'Data' ? 'a' : 'an'} ${volume.toLowerCase()}`;
-    const says = `orders: ${which} volume is getting full`;
+    const says = `orders: ${which} volume is running out of disk space`;
     const label = `, volume="${volume.toLowerCase()}"`;
     const other = `, volume="${volume === 'Data' ? 'archive' : 'data'}"`;
     const at = '10m';
     return [
       ...ofCondition(alert, `${volume}Volume`, says),
       {
-        ...{ alert, says, name: 'that is full in three hours', at },
+        ...{ alert, says, name: 'for a volume that will be full in three hours', at },
         world: server('volume_full_in_seconds', '10800x60', label),
       },
       {
-        ...{ alert, says: null, name: 'that is full in five hours', at },
+        ...{ alert, says: null, name: 'for a volume that will be full in five hours', at },
         world: server('volume_full_in_seconds', '18000x60', label),
       },
       {
-        ...{ alert, says: null, name: 'of the other kind', at },
+        ...{ alert, says: null, name: 'for the other volume', at },
         world: server('volume_full_in_seconds', '10800x60', other),
       },
     ];
@@ -261,22 +267,22 @@ const rows: readonly Row[] = [
   ...ofCondition(
     'PgswarmPrimaryNotAsDeclared',
     'PrimaryAsDeclared',
-    'orders: the primary is not the one that the file declares',
+    'orders: the current primary differs from the declared primary',
   ),
   ...ofCondition(
     'PgswarmSpecRefused',
     'SpecValid',
-    'orders: its file was refused, the last good one stays in force',
+    'orders: the cluster file was rejected; the last valid spec remains in effect',
   ),
   ...ofCondition(
     'PgswarmSourceNotFollowed',
     'SourceFollowed',
-    'orders: what is pushed to its Git repository does not reach it',
+    'orders: changes in the Git repository are not being applied',
   ),
   ...ofCondition(
     'PgswarmCollationsDiffer',
     'Collations',
-    'orders: indexes were sorted by another version of the collation library',
+    'orders: indexes were built with a different collation library version',
   ),
   ...ofCondition(
     'PgswarmCertificateExpiring',
@@ -291,7 +297,7 @@ const rows: readonly Row[] = [
   ...['ServerUnavailable', 'EvidenceStale'].map((reason) => ({
     alert: 'PgswarmArchiveFailing',
     name: `with reason ${reason}`,
-    says: reason === 'ServerUnavailable' ? null : 'orders: WAL is not archived',
+    says: reason === 'ServerUnavailable' ? null : 'orders: WAL is not being archived',
     world: {
       ...condition('WalArchived', '0x40'),
       ...cluster('condition_info', '1x40', `, type="WalArchived", reason="${reason}"`),
@@ -300,30 +306,30 @@ const rows: readonly Row[] = [
   ...ofCondition(
     'PgswarmNotUpToDate',
     'UpToDate',
-    'orders: servers run with other settings, or another image, than declared',
+    'orders: some servers are not running the declared settings or image',
   ),
   ...ofCondition(
     'PgswarmObjectsNotReady',
     'ObjectsReady',
-    'orders: its network, secrets or services are not as declared',
+    'orders: the Docker network, secrets or services differ from the spec',
   ),
   {
     alert: 'PgswarmPaused',
-    says: 'orders: paused for hours, nobody would take over',
+    says: 'orders: the cluster has been paused for over 4 hours, so automatic failover is disabled',
     world: cluster('paused', `1${FOR_LONG}`),
   },
   {
-    ...{ alert: 'PgswarmPaused', says: null, name: 'of an hour’s work' },
+    ...{ alert: 'PgswarmPaused', says: null, name: 'for a one-hour pause' },
     world: cluster('paused', `1x240 0${FOR_LONG}`),
     at: '1h',
   },
 ];
 
-/** How long an alert waits. */
+/** Returns an alert's `for` duration in seconds. */
 function secondsOf(alert: string): number {
   const text = alertRules().find((rule) => rule.alert === alert)?.for ?? '';
   const parsed = parseDuration(text);
-  if (parsed.kind === 'problem') throw new Error(`${alert} waits for no time: ${text}`);
+  if (parsed.kind === 'problem') throw new Error(`${alert} has an invalid duration: ${text}`);
   return parsed.value / 1000;
 }
 
@@ -363,7 +369,7 @@ describe('the alerts', () => {
   });
 
   for (const { alert, labels: severityAnd } of alertRules()) {
-    it(`${alert} fires and is quiet as it should`, async () => {
+    it(`${alert} fires only when expected`, async () => {
       const own = rows.filter((row) => row.alert === alert);
       expect(own.some(({ says }) => says !== null)).to.equal(true);
       expect(own.some(({ says }) => says === null)).to.equal(true);

@@ -1,4 +1,4 @@
-/** The archive with real PostgreSQL: what it has said to be archived can be restored from. */
+/** Verifies with real PostgreSQL that all WAL reported as archived can be restored. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -28,7 +28,7 @@ const POLL_MS = 20;
 const STOP_MAX_MS = 5000;
 const script = resolve(__dirname, '../../manifests/image/wal-command.sh');
 
-describe('the archive and PostgreSQL', function () {
+describe('WAL archiving with PostgreSQL', function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();
@@ -55,7 +55,7 @@ describe('the archive and PostgreSQL', function () {
     primary.configure([
       'archive_mode = always',
       `archive_command = '${script} ${socket()} archive %f %p'`,
-      // Kept for the comparison, and so that there is something to wait at a stop.
+      // Keep the segments for comparison, and so that a backlog can build up before a shutdown.
       'wal_keep_size = 1GB',
       'max_wal_size = 2GB',
     ]);
@@ -71,7 +71,7 @@ describe('the archive and PostgreSQL', function () {
     rmSync(root, { recursive: true, force: true });
   });
 
-  it('archives every segment, byte for byte, though its process is killed again and again', async () => {
+  it('archives every segment intact although the archiver is killed repeatedly', async () => {
     primary.backup('copy');
     for (let round = 0; round < 4; round += 1) {
       for (let n = 0; n < 8; n += 1) primary.write();
@@ -84,7 +84,7 @@ describe('the archive and PostgreSQL', function () {
     await expectEqualSegments();
   });
 
-  it('lets PostgreSQL stop at once, however slow the volume is and however much waits', async () => {
+  it('does not delay a shutdown despite a slow volume and a backlog', async () => {
     await hands!.tell({ kind: 'slow', delayMs: 10_000 });
     for (let n = 0; n < 25; n += 1) primary.write();
     expect(waiting().length).to.be.at.least(15);
@@ -95,7 +95,7 @@ describe('the archive and PostgreSQL', function () {
     console.log(`      stopped in ${tookMs.toFixed(0)} ms, ${waiting().length} segments waiting`);
     expect(tookMs).to.be.below(STOP_MAX_MS);
     expect(primary.log).to.not.include('PANIC');
-    // Nothing is lost: they go at the next start.
+    // The remaining segments are archived after the next start.
     await hands!.tell({ kind: 'stopping', isStopping: false });
     await hands!.tell({ kind: 'slow', delayMs: 0 });
     await primary.start();
@@ -103,7 +103,7 @@ describe('the archive and PostgreSQL', function () {
     await expectEqualSegments();
   });
 
-  it('restores all of it from a backup without any WAL', async () => {
+  it('restores all data from a backup that contains no WAL', async () => {
     const last = primary.sql('select max(id) from entries');
     const sums = `select count(*), sum(hashtext(words)) from entries where id <= ${last}`;
     const expected = primary.sql(sums);
@@ -117,10 +117,10 @@ describe('the archive and PostgreSQL', function () {
     ]);
     copy.place('recovery.signal');
 
-    // Nobody answers: the recovery must not take this for the end of the WAL, and go its own way.
+    // Recovery must not mistake a missing response for the end of the WAL and start a new timeline.
     await hands!.kill();
     await copy.startsInVain();
-    expect(copy.log).to.include('the instance manager does not answer');
+    expect(copy.log).to.include('could not get a response from the instance manager');
     expect(readdirSync(join(copy.directory, 'pg_wal'))).to.not.include('00000002.history');
 
     hands = await newHands();
@@ -130,7 +130,7 @@ describe('the archive and PostgreSQL', function () {
     await copy.stop('SIGINT');
   });
 
-  /** Of the directory `name`, at its port. */
+  /** A PostgreSQL server with its own data directory and port. */
   class Place {
     readonly directory: string;
     readonly #port: number;
@@ -165,7 +165,7 @@ describe('the archive and PostgreSQL', function () {
     async start(): Promise<void> {
       this.#spawn();
       await until(() => {
-        if (this.#postmaster?.exitCode !== null) throw new Error(`it has ended:\n${this.log}`);
+        if (this.#postmaster?.exitCode !== null) throw new Error(`PostgreSQL exited:\n${this.log}`);
         try {
           return this.sql('select pg_is_in_recovery()') === 'f';
         } catch {
@@ -193,14 +193,14 @@ describe('the archive and PostgreSQL', function () {
       return this.program('psql', [...options, ...this.#address]).trim();
     }
 
-    /** Half a segment, and the next one begins. */
+    /** Writes half a segment of WAL, then switches segments. */
     write(): void {
       this.sql(
         'insert into entries (words) select md5(random()::text) from generate_series(1, 3000); select pg_switch_wal()',
       );
     }
 
-    /** Name of the segment that has just become complete. */
+    /** Switches segments and returns the name of the completed segment. */
     switchWal(): string {
       const before = this.sql('select pg_walfile_name(pg_current_wal_lsn())');
       this.write();
@@ -259,7 +259,10 @@ describe('the archive and PostgreSQL', function () {
       name.endsWith('.ready'),
     );
 
-  /** After three failures PostgreSQL waits for a minute, or for the next segment. */
+  /**
+   * Keeps writing, because after three failures PostgreSQL waits a minute or until the next
+   * segment.
+   */
   async function untilArchived(name: string): Promise<void> {
     const isDone = (): boolean =>
       readdirSync(join(primary.directory, 'pg_wal/archive_status')).includes(`${name}.done`);
@@ -314,7 +317,7 @@ function hasSocat(): boolean {
 
 async function until(isSo: () => boolean): Promise<void> {
   for (const giveUpAtMs = performance.now() + PATIENCE_MS; !isSo();) {
-    if (performance.now() > giveUpAtMs) throw new Error(`did not happen: ${String(isSo)}`);
+    if (performance.now() > giveUpAtMs) throw new Error(`timed out waiting for: ${String(isSo)}`);
     await sleep(POLL_MS);
   }
 }

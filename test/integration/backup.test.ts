@@ -1,6 +1,6 @@
 /**
- * Base backups of a real PostgreSQL that is written to: taken, checked, made into a data directory
- * that starts with what was in the first one. And what is left when that is cut short.
+ * Takes, verifies and restores base backups of a real PostgreSQL server under write load. Also
+ * checks the cleanup after an interrupted backup.
  */
 import {
   existsSync,
@@ -137,7 +137,7 @@ describe('base backups', function () {
   const failure = async (effect: Promise<unknown>): Promise<Failure> =>
     await effect.then(
       () => {
-        throw new Error('it should not have worked');
+        throw new Error('expected the operation to fail');
       },
       (error: unknown) => error as Failure,
     );
@@ -149,7 +149,7 @@ describe('base backups', function () {
     expect(readdirSync(folder(server, 'incoming'))).to.deep.equal([]);
   };
 
-  /** At once, as a reader sees it. */
+  /** Sets the simulated free disk space atomically. */
   const leaveRoom = (room: string, megabytes: number): void => {
     writeFileSync(`${room}.new`, String(megabytes * 1024 ** 2));
     renameSync(`${room}.new`, room);
@@ -161,7 +161,7 @@ describe('base backups', function () {
   });
 
   const both = ['primary', 'standby'] as const;
-  /** How a backup is packed has nothing to do with whom it is taken of. */
+  /** The format is independent of the server's role, so not every combination is tested. */
   const kinds = [
     { method: 'base', format: 'plain', compression: 'none', roles: both },
     { method: 'base', format: 'tar', compression: 'none', roles: ['primary'] },
@@ -174,7 +174,7 @@ describe('base backups', function () {
 
   for (const { roles, ...kind } of kinds) {
     for (const role of roles) {
-      it(`${kind.method}, ${kind.format}, ${kind.compression}, of a ${role}: starts with what was in it`, async () => {
+      it(`restore the original data: ${kind.method}, ${kind.format}, ${kind.compression}, from a ${role}`, async () => {
         const server = role === 'primary' ? primary : standby;
         const backups = await manager(server);
         const before = written(server);
@@ -198,7 +198,7 @@ describe('base backups', function () {
         const copy = await BackupServer.create(root, `copy-${taken.id}`, binDirectory ?? '');
         await backups.run({ kind: 'materialise', id: taken.id, destination: copy.data });
         expect(readdirSync(copy.data)).not.to.include.oneOf(['standby.signal', 'postmaster.pid']);
-        // Without it replay could begin too late, and nobody would notice.
+        // Without the label, replay could silently start too late.
         expect(readdirSync(copy.data)).to.include('backup_label');
         expect(existsSync(`${copy.data}.part`)).to.equal(false);
         copy.adopt();
@@ -220,7 +220,7 @@ describe('base backups', function () {
     }
   }
 
-  it('is whole when its WAL ends right behind a page’s header, as a rewound standby’s does', async () => {
+  it('pass verification if the WAL ends right after a page header, as on a rewound standby', async () => {
     const backups = await manager(primary);
     const { id, wal } = await backups.run<CataloguedBackup>({ kind: 'take', order: order({}) });
     const data = folder(primary, 'backups', id, 'data');
@@ -239,7 +239,7 @@ describe('base backups', function () {
     await backups.run({ kind: 'remove', id });
   });
 
-  it('finds a flipped byte, in the data and in the WAL', async () => {
+  it('fail verification if a byte is flipped in the data or the WAL', async () => {
     const backups = await manager(primary);
     const plain = await backups.run<CataloguedBackup>({ kind: 'take', order: order({}) });
     const snapshot = await backups.run<CataloguedBackup>({
@@ -258,7 +258,7 @@ describe('base backups', function () {
     const copied = folder(primary, 'backups', snapshot.id, 'data', relation);
     const damages: readonly (readonly [CataloguedBackup, string, number, string])[] = [
       [plain, join(data, relation), 12_345, relation],
-      // Behind the header of a record (access/xlogrecord.h): its shortest one ends 6 bytes later.
+      // Skip the record header (access/xlogrecord.h). The shortest record ends 6 bytes later.
       [plain, wal, start + 24, 'WAL'],
       [tar, packed, 500_000, 'base.tar.zst'],
       [snapshot, copied, 12_345, relation],
@@ -273,7 +273,7 @@ describe('base backups', function () {
     for (const { id } of [plain, tar, snapshot]) await backups.run({ kind: 'remove', id });
   });
 
-  it('dumps every database, and puts one back as it was', async () => {
+  it('can be dumps of all databases, from which a single database is restored', async () => {
     const name = 'it\'s a "shop" \\ café';
     const quoted = `"${name.replaceAll('"', '""')}"`;
     primary.sql('create role keeper');
@@ -301,8 +301,8 @@ describe('base backups', function () {
       failure(backups.run({ kind: 'load', id, database, replace: true }));
     const unknown = await restoring('shop');
     expect(unknown.code).to.equal('DatabaseUnknown');
-    expect(unknown.message).to.contain(`It holds: template1, postgres, ${name}`);
-    // What cannot be loaded leaves the database as it was, and others may connect again.
+    expect(unknown.message).to.contain(`Available databases: template1, postgres, ${name}`);
+    // A failed load leaves the database unchanged and open for connections.
     primary.sql('create role other');
     primary.sql(`alter database ${quoted} owner to other`);
     primary.sql('reassign owned by keeper to other; delete from goods where id > 20', name);
@@ -313,19 +313,19 @@ describe('base backups', function () {
       '0',
     );
     primary.sql(`drop database ${quoted}`);
-    expect((await restoring(name)).message).to.include('Load it again with --replace');
+    expect((await restoring(name)).message).to.include('Retry with --replace');
 
     const dump = folder(primary, 'backups', id, 'data/globals.sql');
     flip(dump, 100);
     const { problem } = await backups.run<Verification>({ kind: 'verify', id });
-    expect(problem).to.equal('data/globals.sql is not what was written');
+    expect(problem).to.equal('data/globals.sql does not match its checksum');
     await backups.run({ kind: 'remove', id });
     primary.sql(`drop database if exists ${quoted}`);
     primary.sql('drop role other');
   });
 
   for (const method of copying) {
-    it(`leaves nothing when it is called off: ${method}`, async () => {
+    it(`leave no files when cancelled: ${method}`, async () => {
       const backups = await manager(primary);
       const taking = backups.begin({
         kind: 'take',
@@ -341,41 +341,45 @@ describe('base backups', function () {
       });
     });
 
-    itInTurn(3, `leaves a whole backup or none when its manager is killed: ${method}`, async () => {
-      const outcomes: string[] = [];
-      for (const afterMs of KILLED_AFTER_MS[method]) {
-        const backups = await manager(primary);
-        const ordered = order({ method, format: 'tar', compression: 'lz4' });
-        const taking = backups.begin({ kind: 'take', order: ordered });
-        await Promise.race([sleep(afterMs), taking.done]);
-        await backups.end();
-        await taking.done.catch(() => undefined);
-        const next = await manager(primary);
-        nothingIsLeft(primary);
-        // A slot that stayed would keep WAL for ever.
-        await until(() => primary.sql('select count(*) from pg_replication_slots') === '0');
-        const { backups: listed, broken } = await next.run<Listing>({ kind: 'list' });
-        expect(broken).to.deep.equal([]);
-        for (const { id } of listed) {
-          expect((await next.run<Verification>({ kind: 'verify', id })).problem).to.equal(null);
-          await next.run({ kind: 'remove', id });
+    itInTurn(
+      3,
+      `are complete or absent after the instance manager is killed: ${method}`,
+      async () => {
+        const outcomes: string[] = [];
+        for (const afterMs of KILLED_AFTER_MS[method]) {
+          const backups = await manager(primary);
+          const ordered = order({ method, format: 'tar', compression: 'lz4' });
+          const taking = backups.begin({ kind: 'take', order: ordered });
+          await Promise.race([sleep(afterMs), taking.done]);
+          await backups.end();
+          await taking.done.catch(() => undefined);
+          const next = await manager(primary);
+          nothingIsLeft(primary);
+          // A leftover slot would retain WAL indefinitely.
+          await until(() => primary.sql('select count(*) from pg_replication_slots') === '0');
+          const { backups: listed, broken } = await next.run<Listing>({ kind: 'list' });
+          expect(broken).to.deep.equal([]);
+          for (const { id } of listed) {
+            expect((await next.run<Verification>({ kind: 'verify', id })).problem).to.equal(null);
+            await next.run({ kind: 'remove', id });
+          }
+          outcomes.push(listed.length === 0 ? 'none' : 'whole');
+          await next.end();
         }
-        outcomes.push(listed.length === 0 ? 'none' : 'whole');
-        await next.end();
-      }
-      const moments = KILLED_AFTER_MS[method].join(', ');
-      console.log(`      killed after ${moments} ms: ${outcomes.join(', ')}`);
-      expect(outcomes).to.include('none');
-    });
+        const moments = KILLED_AFTER_MS[method].join(', ');
+        console.log(`      killed after ${moments} ms: ${outcomes.join(', ')}`);
+        expect(outcomes).to.include('none');
+      },
+    );
 
-    it(`refuses to begin without room, and gives up when there is none left: ${method}`, async () => {
+    it(`do not start without enough disk space, and abort when it runs out: ${method}`, async () => {
       const room = join(root, 'room');
       leaveRoom(room, 90);
       const backups = await manager(primary, littleRoom(room));
       const refused = await failure(backups.run({ kind: 'take', order: order({ method }) }));
       expect(refused.code).to.equal('NoRoom');
       expect(refused.message).to.match(
-        /needs about \d+ MB on the archive volume of pg1, 90 MB are free/,
+        /not enough disk space on the archive volume of pg1 \(about \d+ MB required, 90 MB free\)/,
       );
       leaveRoom(room, 900);
       const taking = backups.begin({
@@ -386,12 +390,12 @@ describe('base backups', function () {
       leaveRoom(room, 10);
       const given = await failure(taking.done);
       expect(given.code).to.equal('NoRoom');
-      expect(given.message).to.contain('only 10 MB were left');
+      expect(given.message).to.contain('only 10 MB is free');
       nothingIsLeft(primary);
     });
   }
 
-  it('leaves nothing on a volume that is really full', async function () {
+  it('leave no files after a real disk-full error', async function () {
     const volume = join(root, 'small');
     mkdirSync(volume);
     const { uid = 0, gid = 0 } = runAs() ?? {};
@@ -399,17 +403,17 @@ describe('base backups', function () {
     try {
       execFileSync('mount', ['-t', 'tmpfs', '-o', small, 'tmpfs', volume], { stdio: 'pipe' });
     } catch {
-      console.log('      skipped: nothing may be mounted here');
+      console.log('      skipped: mounting is not permitted');
       this.skip();
     }
     try {
-      // Believed to have room, as if somebody else had filled it meanwhile.
+      // Report free space, as if another process had filled the volume after the check.
       const room = join(root, 'room');
       leaveRoom(room, 900);
       const backups = await manager(primary, littleRoom(room), volume);
       const { code, message } = await failure(backups.run({ kind: 'take', order: order({}) }));
       expect(code, message).to.equal('ArchiveVolumeFull');
-      expect(message).to.contain('make it larger');
+      expect(message).to.contain('enlarge the volume');
       expect(readdirSync(join(volume, primary.systemIdentifier, 'incoming'))).to.deep.equal([]);
       await backups.end();
     } finally {
@@ -417,7 +421,7 @@ describe('base backups', function () {
     }
   });
 
-  it('says so when PostgreSQL goes away, and when a standby becomes primary', async () => {
+  it('fail with a specific error if PostgreSQL stops or the standby is promoted', async () => {
     const backups = await manager(standby);
     for (const method of copying) {
       const lost = backups.begin({
@@ -430,7 +434,7 @@ describe('base backups', function () {
       nothingIsLeft(standby);
       standby.start();
     }
-    // Fast enough to reach its end, where PostgreSQL notices.
+    // The rate lets the backup reach its end, where PostgreSQL detects the promotion.
     const promoted = backups.begin({
       kind: 'take',
       order: order({ bytesPerSecondMax: 40 * SLOW }),
@@ -439,11 +443,11 @@ describe('base backups', function () {
     standby.run('pg_ctl', ['-D', standby.data, '-w', '-s', 'promote']);
     const { code, message } = await failure(promoted.done);
     expect(code, message).to.equal('PromotedMeanwhile');
-    expect(message).to.contain('take the backup again');
+    expect(message).to.contain('retry the backup');
     nothingIsLeft(standby);
   });
 
-  it('keeps the configuration beside what is packed', async () => {
+  it('store the configuration files next to the tar archive', async () => {
     const backups = await manager(primary);
     const taken = await backups.run<CataloguedBackup>({
       kind: 'take',

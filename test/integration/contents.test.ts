@@ -1,6 +1,6 @@
 /**
- * What an instance manager finds in the databases of a real PostgreSQL: indexes that another image's
- * collation library would sort in another way, and tables that the next primary does not have.
+ * Tests how an instance manager detects collation version mismatches, and objects that a new
+ * primary would lack, in a real PostgreSQL server.
  */
 import { expect } from 'chai';
 import { leftBehind, repairOf, type Contents } from '../../src/core/postgres/contents';
@@ -9,7 +9,7 @@ import { Pair } from './support/pair';
 import { settingsWith } from './support/told';
 import { describeInTurn } from '../support/turns';
 
-describeInTurn(2, 'what is in the databases', function () {
+describeInTurn(2, 'database inspection', function () {
   this.timeout(400_000);
 
   let pair: Pair | null = null;
@@ -28,7 +28,7 @@ describeInTurn(2, 'what is in the databases', function () {
   after(async () => await pair?.end());
 
   const there = (): Pair => {
-    if (pair === null) throw new Error('there is no pair');
+    if (pair === null) throw new Error('the servers were not started');
     return pair;
   };
 
@@ -41,11 +41,11 @@ describeInTurn(2, 'what is in the databases', function () {
       ({ contents }) => contents !== undefined && isSo(contents),
       150_000,
     );
-    if (report.contents === undefined) throw new Error(`${server} says nothing`);
+    if (report.contents === undefined) throw new Error(`${server} did not report its contents`);
     return report.contents;
   }
 
-  it('the declared database is said to be missing until it is there', () => {
+  it('reports the declared database as missing until it exists', () => {
     const said = there().leader.history.flatMap(({ report: { server, postgres } }) =>
       server === 'pg1' && postgres.state === 'primary' ? [postgres.isProvided] : [],
     );
@@ -54,13 +54,13 @@ describeInTurn(2, 'what is in the databases', function () {
     expect(said.lastIndexOf(false)).to.be.below(said.findIndex((each) => each !== false));
   });
 
-  it('indexes sorted by another version are found on every server, until they are repaired', async () => {
+  it('reports indexes with an outdated collation version on every server until they are rebuilt', async () => {
     const { primary, primaryName, standbyName } = there();
     await primary.sql('create table item (name text collate "de-x-icu", plain text collate "C")');
     await primary.sql("insert into item select 'name ' || g, g from generate_series(1, 100) g");
     await primary.sql('create index item_name on item (name)');
     await primary.sql('create index item_plain on item (plain)');
-    // As if they had been built by another image.
+    // Simulate indexes that were built with a different image.
     await primary.sql(
       "update pg_collation set collversion = '1.2.3' where collname in ('de-x-icu', 'fr-x-icu')",
     );
@@ -80,7 +80,7 @@ describeInTurn(2, 'what is in the databases', function () {
     await contentsOf(standbyName, isWell);
   });
 
-  it('and so are those of a database that is sorted by its own', async () => {
+  it('reports an outdated default collation of a database', async () => {
     const { primary, primaryName } = there();
     await primary.sql(
       "create database sorted template template0 locale_provider icu icu_locale 'de-DE'",
@@ -97,7 +97,7 @@ describeInTurn(2, 'what is in the databases', function () {
     await primary.sql('drop database sorted');
   });
 
-  it('unlogged tables and logical slots are named, which the next primary does not have', async () => {
+  it('lists the unlogged tables and logical slots that a new primary would lack', async () => {
     const { primary, standby, primaryName } = there();
     await primary.sql('create unlogged table session as select generate_series(1, 50) id');
     await primary.sql('create table kept as select generate_series(1, 50) id');
@@ -105,8 +105,8 @@ describeInTurn(2, 'what is in the databases', function () {
     await primary.sql('insert into kept values (51), (52)');
     const contents = await contentsOf(primaryName, ({ slots }) => slots.length > 0);
     expect(leftBehind(contents)).to.deep.equal([
-      'Empty on the new primary: an unlogged table (postgres: public.session).',
-      'Not on the new primary: logical replication slots (feed). Whoever reads from them gets an error until they are made there.',
+      'The change of primary empties an unlogged table (postgres: public.session).',
+      'Some logical replication slots will not exist on the new primary (feed). Their consumers will fail until the slots are recreated.',
     ]);
     await there().switchover();
     expect(
@@ -114,7 +114,7 @@ describeInTurn(2, 'what is in the databases', function () {
     ).to.equal('0');
     const rows = 'select (select count(*) from session), (select count(*) from kept)';
     expect(await standby.sql(rows)).to.equal('0|52');
-    // What was not read yet can be, from the old primary.
+    // Unconsumed changes can still be read from the old primary.
     const changes = "select count(*) from pg_logical_slot_peek_changes('feed', null, null)";
     expect(await primary.sql(`${changes} where data like '%INSERT%'`)).to.equal('2');
   });

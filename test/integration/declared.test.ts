@@ -1,4 +1,4 @@
-/** Roles and databases of the spec, in PostgreSQL itself. */
+/** Tests the reconciliation of declared roles and databases with real PostgreSQL. */
 import { expect } from 'chai';
 import { ensureDeclared, type DeclaredOutcome } from '../../src/adapters/postgres/declared';
 import { ensureLogins, type LoginsOutcome } from '../../src/adapters/postgres/logins';
@@ -15,7 +15,7 @@ const role = (name: string, more: Partial<RoleSpec> = {}): RoleSpec => ({
   settings: {},
   ...more,
 });
-/** It belongs to a role that comes after it. */
+/** The first role is a member of a role that is declared after it. */
 const ROLES = [
   role('clerk', {
     memberOf: ['staff'],
@@ -29,7 +29,7 @@ const DATABASES: readonly DatabaseSpec[] = [
   { name: 'codes', owner: 'staff', connectionLimit: -1, extensions: [], locale: 'C.UTF-8' },
 ];
 
-describe('roles and databases of the spec, in PostgreSQL', () => {
+describe('declared roles and databases', () => {
   const binDirectory = findBinDirectory();
   let server: BareServer;
 
@@ -62,7 +62,7 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     server.remove();
   });
 
-  it('are made at once, and then nothing is written', async () => {
+  it('are created in one pass, and a second pass changes nothing', async () => {
     const made = await ensure();
     expect(made).to.deep.include({ problem: null, passwordsChanged: [] });
     expect(
@@ -77,7 +77,7 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     expect((await ensure()).done).to.deep.equal([]);
   });
 
-  it('give a password anew with other keys, but never over that of a person', async () => {
+  it('get new passwords after a key change, unless a user has set the password', async () => {
     expect((await ensure(ROLES, 'elsewhere')).passwordsChanged).to.deep.equal([]);
     expect(isVerifierOf(passwordOf('clerk'), 'clerk elsewhere')).to.equal(true);
     for (const theirs of ["'mine'", 'null']) {
@@ -92,19 +92,19 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     }
   });
 
-  it('sort as the file says, and say what cannot be changed any more', async () => {
+  it('use the declared locale and report that it cannot be changed', async () => {
     const sorted =
       "select string_agg(name, '' order by name) from (values ('z'), ('ä'), ('B')) v (name)";
     expect(server.sql(sorted, 'lists')).to.equal('äBz');
     expect(server.sql(sorted, 'codes')).to.equal('Bzä');
     const [, lists] = DATABASES;
     const other = await ensure(ROLES, 'here', [{ ...lists!, locale: 'sv-SE' }]);
-    expect(other.problem).to.match(/^the database lists has the locale de-DE, not sv-SE, and/);
+    expect(other.problem).to.match(/^database lists has locale de-DE instead of sv-SE, and/);
     expect(other.done).to.deep.equal([]);
     expect((await ensure(ROLES, 'here', [{ ...lists!, locale: 'de_DE' }])).problem).to.equal(null);
   });
 
-  it('have the versions of extensions that the file names', async () => {
+  it('have the declared extension versions', async () => {
     const wanted = async (version: string): Promise<DeclaredOutcome> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, extensions: [`pg_trgm=${version}`] }]);
     const present = (): string =>
@@ -116,7 +116,7 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     expect((await wanted('9.9')).problem).to.match(/no update path/);
   });
 
-  it('have the settings of the file, and keep those of a person', async () => {
+  it('have the declared settings and keep settings made by a user', async () => {
     const wanted = async (settings: Readonly<Record<string, string>>): Promise<DeclaredOutcome> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, settings }]);
     server.sql("alter database lists set work_mem = '5MB'");
@@ -132,7 +132,7 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     expect(present()).to.equal('on|5MB');
   });
 
-  it('change a password without locking anybody out', async () => {
+  it('support password rotation without locking out clients', async () => {
     const first = passwordOf('clerk');
     const change = async (number: number, isOverlapping: boolean): Promise<LoginsOutcome> =>
       await ensureLogins(
@@ -144,7 +144,7 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     expect(await change(1, true)).to.deep.equal(fine);
     expect(passwordOf('clerk')).to.equal(first);
     expect(isVerifierOf(passwordOf('clerk_2'), 'clerk 1')).to.equal(true);
-    // A session of the second login is the first one's role, with its settings.
+    // A session of the second login assumes the original role and its settings.
     const login =
       "select rolcanlogin, pg_has_role('clerk_2', 'clerk', 'set'), rolconfig from pg_roles";
     expect(server.sql(`${login} where rolname = 'clerk_2'`)).to.match(
@@ -177,18 +177,22 @@ describe('roles and databases of the spec, in PostgreSQL', () => {
     }
   });
 
-  it('leave a role alone that only has the name of a login', async () => {
+  it('leave an unrelated role alone if its name collides with a login', async () => {
     server.sql('create role staff_2 login');
     const logins = { staff: { number: 1, isOverlapping: true } };
     const { problem } = await ensureLogins(server.address, logins, () => 'x');
-    expect(problem).to.match(/^the role staff_2 exists, and is no login of staff/);
+    expect(problem).to.match(
+      /^could not rotate the password of staff: an unrelated role named staff_2 already exists/,
+    );
     expect(passwordOf('staff_2')).to.equal('');
   });
 
-  it('say what PostgreSQL refuses, and do the rest', async () => {
+  it('report a failed statement and apply the remaining statements', async () => {
     const roles = [role('lost', { memberOf: ['nobody'] }), role('found')];
     const { problem, done } = await ensure(roles);
-    expect(problem).to.equal('grant "nobody" to "lost": role "nobody" does not exist');
+    expect(problem).to.equal(
+      'could not execute grant "nobody" to "lost": role "nobody" does not exist',
+    );
     expect(done).to.include('create role "found" login connection limit -1');
     expect(isVerifierOf(passwordOf('found'), 'found here')).to.equal(true);
   });

@@ -1,6 +1,6 @@
 /**
- * Dumps of what people really have in their databases: what is dumped comes back as it was, what
- * cannot be dumped is named, and what cannot be restored does not count as verified.
+ * Tests dumps of realistic databases. Dumped data must be restored unchanged, skipped databases
+ * must be reported, and a dump that cannot be restored must fail verification.
  */
 import {
   chmodSync,
@@ -22,7 +22,7 @@ import { findBinDirectory, runAs } from './support/instance-process';
 import { messageOf } from '../../src/core/errors';
 import { describeInTurn } from '../support/turns';
 
-/** Everything that has to come back, as one text. */
+/** Summarizes everything that must survive a restore as one string. */
 const CONTENTS = `set role none;
 select string_agg(line, E'\\n' order by line) from (
   select 'database ' || concat_ws(' ', datname, pg_get_userbyid(datdba), datistemplate, datconnlimit,
@@ -194,7 +194,7 @@ describeInTurn(1, 'dumps', function () {
     server.sql('drop database feed');
   });
 
-  it('bring back each database as it was, templates too', async () => {
+  it('restore each database unchanged, including templates', async () => {
     server.sql('create role clerk login; create role reader; grant reader to clerk');
     const names = ['shop', 'two\nlines', 'odd \'"\\ name=x', 'pattern', 'read only'];
     for (const name of names) {
@@ -226,14 +226,14 @@ describeInTurn(1, 'dumps', function () {
     expect(server.sql(kept)).to.equal('0');
   });
 
-  it('leave out what an interrupted DROP DATABASE has left, and say so', async () => {
+  it('skip and report databases that are invalid or do not allow connections', async () => {
     server.sql('create database half');
-    // As dropdb() marks it before it removes the first file (dbcommands.c).
+    // dropdb() sets this marker before it removes any files (dbcommands.c).
     server.sql("update pg_database set datconnlimit = -2 where datname = 'half'");
     server.sql('create database closed allow_connections false');
     const { id, because } = await dump();
     expect(because).to.equal(
-      'a test; without half (an interrupted DROP DATABASE has left it), closed (it allows no connections)',
+      'a test; skipped databases: half (left invalid by an interrupted DROP DATABASE), closed (does not allow connections)',
     );
     expect(await problemOf(id)).to.equal(null);
     const listed = join(server.archive, server.systemIdentifier, 'backups', id);
@@ -243,7 +243,7 @@ describeInTurn(1, 'dumps', function () {
     server.sql('drop database closed');
   });
 
-  it('are tried without touching the tablespaces of the running server', async () => {
+  it("are verified without touching the running server's tablespaces", async () => {
     const location = join(root, 'fast');
     mkdirSync(location, { mode: 0o700 });
     const { uid, gid } = runAs() ?? {};
@@ -260,7 +260,7 @@ describeInTurn(1, 'dumps', function () {
     server.sql('drop tablespace fast');
   });
 
-  it('make nobody superuser whose functions run while rows are restored', async () => {
+  it("do not let a user's functions gain superuser privileges during a restore", async () => {
     server.sql('create role climber login');
     server.sql('create database tower owner climber');
     server.sql(
@@ -290,8 +290,8 @@ describeInTurn(1, 'dumps', function () {
     server.sql('drop role climber');
   });
 
-  it('are not verified when they cannot be restored', async () => {
-    // pg_restore has no search_path: the function that the rows are checked with does not find the other one.
+  it('fail verification if they cannot be restored', async () => {
+    // pg_restore uses an empty search_path, so the CHECK function cannot find the inner function.
     server.sql('create database trap');
     server.sql(
       `create function inner_one(int) returns int immutable language sql as 'select $1';
@@ -303,7 +303,7 @@ describeInTurn(1, 'dumps', function () {
     );
     const { id } = await dump();
     expect(await problemOf(id)).to.match(
-      /^database trap cannot be restored: .*function inner_one\(integer\) does not exist/,
+      /^could not restore database trap: .*function inner_one\(integer\) does not exist/,
     );
     server.sql('drop database trap');
   });

@@ -1,6 +1,6 @@
 /**
- * pgswarm's own sessions depend on nothing that users may set: every parameter that a session inherits
- * is given its extreme values, and what is read stays what it was.
+ * pgswarm's sessions must not depend on user settings. Each parameter that a session inherits is
+ * set to its extreme values, and the query results must stay the same.
  */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,13 +34,13 @@ interface Value {
   readonly value: string;
 }
 
-/** Of a transaction no session inherits anything. */
+/** Excludes per-transaction parameters, which sessions do not inherit. */
 const PARAMETERS = `
 select name, vartype, min_val, max_val, enumvals from pg_settings
  where context in ('user', 'superuser') and name not like 'transaction\\_%' or name = 'transaction_timeout'
  order by name`;
 
-/** Of the others every value can be made up. */
+/** Test values for string parameters. Values for the other types are generated. */
 const TEXTS: Readonly<Record<string, readonly string[]>> = {
   DateStyle: ['SQL, DMY', 'German', 'Postgres, MDY'],
   TimeZone: ['Asia/Kolkata', 'America/St_Johns'],
@@ -64,7 +64,7 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   temp_tablespaces: ['pg_default'],
   timezone_abbreviations: ['India'],
   wal_consistency_checking: ['all'],
-  // Of single builds of PostgreSQL.
+  // These parameters exist only in some PostgreSQL builds.
   extension_destdir: ['/nowhere'],
   output_plugin_libraries: ['nothing'],
 };
@@ -86,7 +86,7 @@ const valuesOf = ({ name, vartype, min_val, max_val, enumvals }: Parameter): rea
   if (vartype === 'bool') return ['on', 'off'];
   if (vartype === 'enum') return enumvals ?? [];
   if (vartype === 'string') return TEXTS[name] ?? [];
-  // 0 is without one; and the machine has less of a stack than the parameter could say.
+  // A timeout of 0 is disabled, so use 1. The maximum stack depth would exceed the system limit.
   if (name.endsWith('_timeout')) return ['1', max_val ?? ''];
   return name === 'max_stack_depth' ? ['100'] : [min_val ?? '', max_val ?? ''];
 };
@@ -120,7 +120,9 @@ describe('every parameter that a session inherits', function () {
     server.remove();
   });
 
-  /** What does not change by itself while nobody writes, and how values of each kind are written. */
+  /**
+   * Returns query results that are stable on an idle server, plus samples of each output format.
+   */
   async function look(): Promise<string> {
     const connection = new LocalConnection(server.address);
     const ask = async (text: string, values: readonly unknown[] = []): Promise<unknown> => {
@@ -136,7 +138,7 @@ describe('every parameter that a session inherits', function () {
     }
   }
 
-  /** Those of these values with which something else is read, or nothing. */
+  /** Returns the settings that change the query results or make the queries fail. */
   async function culprits(values: readonly Value[], expected: string): Promise<readonly string[]> {
     const set = values.map(
       ({ name, value }) => `alter role postgres set ${name} = ${admin.escapeLiteral(value)}`,
@@ -150,13 +152,13 @@ describe('every parameter that a session inherits', function () {
     return each.length === 0 ? [`together: ${found}`] : each;
   }
 
-  it('has a value here, for each that PostgreSQL knows', async () => {
+  it('has a test value', async () => {
     const { rows } = await admin.query<Parameter>(PARAMETERS);
     const missing = rows.filter((row) => valuesOf(row).length === 0).map(({ name }) => name);
     expect(missing).to.deep.equal([]);
   });
 
-  it('changes nothing of what pgswarm reads', async () => {
+  it("has no effect on pgswarm's query results", async () => {
     const { rows } = await admin.query<Parameter>(PARAMETERS);
     const expected = await look();
     const wrong: string[] = [];
@@ -172,10 +174,10 @@ describe('every parameter that a session inherits', function () {
     expect(wrong).to.deep.equal([]);
   });
 
-  it('changes nothing either where only the file can set it', async () => {
+  it('has no effect when it can be set only in the configuration file', async () => {
     await admin.query('alter role postgres reset all');
     const expected = await look();
-    // The last one shows that the file is read.
+    // The last setting confirms that the file was reloaded.
     const lines = ['ignore_system_indexes = on', 'post_auth_delay = 30', 'geqo_seed = 0.5'];
     appendFileSync(join(server.directory, 'postgresql.conf'), `\n${lines.join('\n')}\n`);
     process.kill(server.postmasterPid, 'SIGHUP');

@@ -1,4 +1,7 @@
-/** What is left of a WAL segment is sent as zeros when PostgreSQL stops: little, after it was filled. */
+/**
+ * At shutdown, PostgreSQL sends the rest of the open segment as zeros. Filling it first limits
+ * that.
+ */
 import { expect } from 'chai';
 import { FILL_SEGMENT } from '../../src/adapters/postgres/sql';
 import { BareServer } from './support/bare-server';
@@ -27,7 +30,7 @@ describe('the WAL segment of a primary that is about to stop', () => {
     server.remove();
   });
 
-  it('is filled but for a little, and a second time nothing is added', () => {
+  it('is almost filled, and a second call adds nothing', () => {
     for (let count = 0; count < 2; count += 1) {
       server.sql(FILL_SEGMENT);
       const left = 16 * MB - (Number(server.sql(POSITION)) % (16 * MB));

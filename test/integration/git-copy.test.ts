@@ -1,4 +1,4 @@
-/** The operator's copy of a repository, when it or its last writer was broken. */
+/** Tests recovery from a corrupt clone or an interrupted commit. */
 import { expect } from 'chai';
 import { mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { parseGitSettings } from '../../src/core/git/settings';
 import { failureOf } from '../support/failure';
 import { Colleague, git, makeRepository } from './support/git-server';
 
-describe('the copy of a Git repository', () => {
+describe("the operator's Git clone", () => {
   const { signal } = new AbortController();
   let folder: string;
   let cache: string;
@@ -28,7 +28,7 @@ describe('the copy of a Git repository', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
 
-  /** Every object of the copy, as a disk that was full leaves them. */
+  /** Truncates every object in the clone, as a full disk would. */
   const breakObjects = (): void => {
     const objects = join(cache, 'objects');
     for (const name of readdirSync(objects, { recursive: true, withFileTypes: true })) {
@@ -36,8 +36,8 @@ describe('the copy of a Git repository', () => {
     }
   };
 
-  // A lock that outlived its process stood in the way of `failback: adopt` for ever.
-  it('commits whatever a killed commit has left behind', async () => {
+  // Regression: a stale lock file blocked `failback: adopt` permanently.
+  it('can commit despite files left by a killed process', async () => {
     jane.write('orders.yaml', 'primary: pg1\n').push('Begin');
     const { id: head } = await copy.fetch(signal);
     writeFileSync(join(cache, 'pgswarm.index'), 'half an index');
@@ -48,8 +48,8 @@ describe('the copy of a Git repository', () => {
     expect(git(bare, 'show', 'main:orders.yaml')).to.equal('primary: pg2');
   });
 
-  // "It does not descend" is "the history was written anew" to the reader: a broken copy knows neither.
-  it('says that it cannot tell what descends from what, and is made anew', async () => {
+  // A negative result would be reported as rewritten history, so a corrupt clone must throw.
+  it('fails an ancestry check when corrupt, and is recreated', async () => {
     const first = jane.write('orders.yaml', 'primary: pg1\n').push('Begin');
     const { id } = await copy.fetch(signal);
     expect(await copy.descends(id, first, signal)).to.equal(true);
@@ -60,7 +60,7 @@ describe('the copy of a Git repository', () => {
     expect(await copy.descends(id, first, signal)).to.equal(true);
   });
 
-  it('is made anew when what it holds cannot be read, or nothing is left of it', async () => {
+  it('is recreated if its objects are unreadable or HEAD is missing', async () => {
     jane.write('orders.yaml', 'primary: pg1\n').push('Begin');
     const { id } = await copy.fetch(signal);
     const ways = [breakObjects, () => rmSync(join(cache, 'HEAD'))];

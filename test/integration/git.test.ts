@@ -1,4 +1,4 @@
-/** The operator's side of Git against real servers: what is pushed becomes the spec, or is refused. */
+/** Tests with real Git servers that a pushed cluster file is either applied or rejected. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createHmac } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
@@ -31,7 +31,7 @@ import {
 } from './support/git-server';
 import { itInTurn } from '../support/turns';
 
-const file = (primary: string, more = ''): string => `# Who changes this, tells the team.
+const file = (primary: string, more = ''): string => `# Notify the team before changing this file.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }
@@ -44,7 +44,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5432 }
 ${more}`;
 
-/** Another cluster, on a network and ports of its own. */
+/** Returns a file for another cluster with its own subnet and ports. */
 const other = (name: string, number: number, primary = 'pg1', more = ''): string =>
   file(primary, more)
     .replace('orders', name)
@@ -58,7 +58,7 @@ const EMPTY_SWARM: SwarmSeen = {
 
 const ADOPT = '  failover: { mode: automatic, failback: adopt }\n';
 
-describe('following a Git repository', () => {
+describe('syncing with a Git repository', () => {
   let folder: string;
   let bare: string;
   let server: GitServer;
@@ -80,7 +80,7 @@ describe('following a Git repository', () => {
     rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
   });
 
-  it('applies what is pushed, and names commit, author and time', async () => {
+  it('applies a pushed file and records the commit, author and time', async () => {
     jane.write('clusters/orders.yaml', file('pg1')).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -96,7 +96,7 @@ describe('following a Git repository', () => {
     );
   });
 
-  it('takes a push as soon as the webhook says so, and nothing of a wrong one', async () => {
+  it('syncs immediately after a valid webhook and rejects an invalid webhook', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     world.follow({ pollMs: 600_000 });
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -123,7 +123,7 @@ describe('following a Git repository', () => {
       const startedMs = performance.now();
       expect(await post('a long secret')).to.equal(202);
       await world.until(async () => (await world.spec())?.generation === 2);
-      // The next poll is far away; how long it takes on an idle machine is 0.3 s.
+      // This takes 0.3 s on an idle machine, far less than the poll interval.
       expect(performance.now() - startedMs).to.be.lessThan(10_000);
     } finally {
       hook.closeAllConnections();
@@ -131,7 +131,7 @@ describe('following a Git repository', () => {
     }
   });
 
-  it('refuses a bad commit with all its findings; the last good generation stays', async () => {
+  it('rejects an invalid commit with all findings and keeps the last valid generation', async () => {
     jane.write('orders.yaml', file('pg1')).write('other.yaml', other('sales', 1)).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec('sales'))?.generation === 1);
@@ -149,7 +149,7 @@ describe('following a Git repository', () => {
     await world.until(() => world.refusals.get('orders') === null);
   });
 
-  it('follows a history that was written anew, and says so', async () => {
+  it('follows rewritten history and records an event', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     jane.write('orders.yaml', file('pg2')).push('Move');
     world.follow();
@@ -158,10 +158,10 @@ describe('following a Git repository', () => {
     await nextSecond();
     jane.write('orders.yaml', file('pg1', '  image: other:1\n')).push('Instead', '--force');
     await world.until(async () => (await world.spec())?.spec.image === 'other:1');
-    await world.untilNoted('git-rewritten', /written anew/);
+    await world.untilNoted('git-rewritten', /was rewritten/);
   });
 
-  it('takes nothing from a branch that was set back, or from an old copy', async () => {
+  it('applies nothing from a rewound branch or an outdated mirror', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     git(folder, 'clone', '-q', '--bare', bare, 'served/copy.git');
     await nextSecond();
@@ -171,13 +171,13 @@ describe('following a Git repository', () => {
     git(jane.folder, 'push', '-q', '--force', 'origin', 'HEAD~1:main');
     await world.untilTroubled('RepositoryOlder');
     expect((await world.spec())?.spec.primary).to.equal('pg2');
-    // A new leader on a manager that has an old copy.
+    // Simulate a new leader on a manager with an outdated mirror.
     world.follow({ repository: join(folder, 'served/copy.git') });
     await world.untilTroubled('RepositoryOlder', /git revert/);
     expect((await world.spec())?.spec.primary).to.equal('pg2');
   });
 
-  it('goes on while the Git server is away, and catches up', async () => {
+  it('catches up after a Git server outage', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -190,7 +190,7 @@ describe('following a Git repository', () => {
     await world.until(() => world.troubles.get('orders') === null);
   });
 
-  it('says that a repository was moved, or a branch is not there', async () => {
+  it('reports a moved repository or a missing branch', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -202,7 +202,7 @@ describe('following a Git repository', () => {
     await world.untilTroubled('GitRepositoryMissing', /PGSWARM_GIT_REPOSITORY/);
   });
 
-  it('keeps a cluster whose file is gone, unless its spec says otherwise', async () => {
+  it('keeps a cluster whose file was removed, unless its deletion policy is delete', async () => {
     jane
       .write('orders.yaml', file('pg1'))
       .write('sales.yaml', other('sales', 1, 'pg1', '  deletionPolicy: delete\n'))
@@ -218,7 +218,7 @@ describe('following a Git repository', () => {
     await world.until(() => world.troubles.get('orders') === null);
   });
 
-  it('destroys nothing when the whole path is empty', async () => {
+  it('deletes nothing if the configured path is empty', async () => {
     jane.write('orders.yaml', file('pg1', '  deletionPolicy: delete\n')).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -227,7 +227,7 @@ describe('following a Git repository', () => {
     expect((await world.spec())?.deletion).to.equal(null);
   });
 
-  it('says what is junk, and what is declared twice', async () => {
+  it('reports binary files and duplicate declarations', async () => {
     jane
       .write('orders.yaml', file('pg1'))
       .write('photo.yaml', Buffer.from([0, 255, 254, 1]))
@@ -235,36 +235,40 @@ describe('following a Git repository', () => {
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
     jane.write('orders.yaml', Buffer.from([0, 255, 254, 1])).push('Oops');
-    await world.untilRefused(/not text in UTF-8/);
+    await world.untilRefused(/not valid UTF-8 text/);
     jane.write('orders.yaml', file('pg2')).write('copy.yml', file('pg1')).push('Twice');
-    await world.untilRefused(/copy\.yml and in orders\.yaml/);
+    await world.untilRefused(/copy\.yml and orders\.yaml/);
     expect((await world.spec())?.generation).to.equal(1);
     jane.remove('copy.yml').push('Once');
     await world.until(async () => (await world.spec())?.spec.primary === 'pg2');
   });
 
-  itInTurn(4, 'finds one cluster among 10,000 files, and only below its path', async () => {
-    for (let index = 0; index < 10_000; index += 1) {
-      jane.write(
-        `apps/${index % 100}/${index}.yaml`,
-        `kind: Deployment\nmetadata: { name: app${index} }\n`,
-      );
-    }
-    jane
-      .write('db/orders.yaml', file('pg1'))
-      .write('elsewhere/sales.yaml', file('pg1').replace('orders', 'sales'))
-      .push('Many');
-    world.follow({ path: 'db' });
-    await world.until(async () => (await world.spec())?.generation === 1);
-    expect(await world.spec('sales')).to.equal(undefined);
-    world.follow({ path: '' });
-    // Both at once on the same network: one of them is taken.
-    await world.until(async () => (await world.spec())?.followed?.path === 'db/orders.yaml');
-    const delay = await longestDelay(() => world.untilTroubled('FileRefused', /sales\.yaml/));
-    expect(delay).to.be.lessThan(2_000);
-  });
+  itInTurn(
+    4,
+    'finds one cluster among 10,000 files and searches only the configured path',
+    async () => {
+      for (let index = 0; index < 10_000; index += 1) {
+        jane.write(
+          `apps/${index % 100}/${index}.yaml`,
+          `kind: Deployment\nmetadata: { name: app${index} }\n`,
+        );
+      }
+      jane
+        .write('db/orders.yaml', file('pg1'))
+        .write('elsewhere/sales.yaml', file('pg1').replace('orders', 'sales'))
+        .push('Many');
+      world.follow({ path: 'db' });
+      await world.until(async () => (await world.spec())?.generation === 1);
+      expect(await world.spec('sales')).to.equal(undefined);
+      world.follow({ path: '' });
+      // The two clusters use the same subnet, so only one is accepted.
+      await world.until(async () => (await world.spec())?.followed?.path === 'db/orders.yaml');
+      const delay = await longestDelay(() => world.untilTroubled('FileRefused', /sales\.yaml/));
+      expect(delay).to.be.lessThan(2_000);
+    },
+  );
 
-  it('leaves alone what somebody has applied by hand, until the file changes', async () => {
+  it('keeps a manually applied spec until the file changes', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -276,7 +280,7 @@ describe('following a Git repository', () => {
     await world.until(async () => (await world.spec())?.spec.image === 'other:1');
   });
 
-  it('commits the new primary back: one line, on top of what others push meanwhile', async () => {
+  it('commits the new primary as a one-line change on top of concurrent pushes', async () => {
     jane.write('orders.yaml', file('pg1', ADOPT)).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
@@ -285,26 +289,26 @@ describe('following a Git repository', () => {
     await world.until(async () => (await world.spec())?.spec.primary === 'pg2');
     jane.pull();
     expect(git(jane.folder, 'show', '--format=%an%n%s', '--unified=0', 'HEAD')).to.match(
-      /^pgswarm\norders: pg2 is the primary\n[^]*\n- {2}primary: pg1 {3}# moved by hand on Mondays\n\+ {2}primary: pg2 {3}# moved by hand on Mondays$/,
+      /^pgswarm\norders: set primary to pg2\n[^]*\n- {2}primary: pg1 {3}# moved by hand on Mondays\n\+ {2}primary: pg2 {3}# moved by hand on Mondays$/,
     );
     expect(git(jane.folder, 'show', '--format=%b', '-s', 'HEAD')).to.match(/its lease was over/);
     expect(git(jane.folder, 'log', '--format=%s')).to.equal(
-      'orders: pg2 is the primary\nNote\nBegin',
+      'orders: set primary to pg2\nNote\nBegin',
     );
-    await world.untilNoted('git-adopt', /by pgswarm declares pg2 in orders\.yaml/);
+    await world.untilNoted('git-adopt', /by pgswarm declares pg2 as the primary in orders\.yaml/);
   });
 
-  it('does not touch a line that it is not sure of', async () => {
+  it('does not edit the primary if the edit would be ambiguous', async () => {
     const text = file('&p pg1', ADOPT).replace('{ name: pg1', '{ name: *p');
     jane.write('orders.yaml', text).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
     await world.failOver('pg1', 'pg2');
-    await world.untilTroubled('AdoptionRefused', /write it there yourself/);
+    await world.untilTroubled('AdoptionRefused', /edit the file manually/);
     expect(git(bare, 'show', 'main:orders.yaml')).to.equal(text.trim());
   });
 
-  it('reads over HTTP with the token, and is refused without', async () => {
+  it('authenticates over HTTP with a token and reports an invalid token', async () => {
     const http = await startHttp(join(folder, 'served'), 'hunter2');
     try {
       jane.write('orders.yaml', file('pg1', ADOPT)).push('Begin');
@@ -321,9 +325,9 @@ describe('following a Git repository', () => {
     }
   });
 
-  it('goes over SSH with the key and the known hosts of secrets, and no others', async () => {
+  it('uses only the configured key and known hosts over SSH', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
-    // In the place of ssh: it notes how it was called, and runs what is asked for here.
+    // A fake ssh records its arguments and runs the remote command locally.
     const bin = join(folder, 'bin');
     mkdirSync(bin);
     const script = `#!/bin/sh\nprintf '%s\\n' "$@" > ${folder}/called\nfor last; do :; done\nexec sh -c "$last"\n`;
@@ -348,7 +352,7 @@ describe('following a Git repository', () => {
     }
   });
 
-  it('tells another program what became of a commit', async () => {
+  it('posts the commit status to an external service', async () => {
     const posted: { url: string; authorization: string | undefined; body: unknown }[] = [];
     const listener = await listen((url, authorization, body) =>
       posted.push({ url, authorization, body: JSON.parse(body) }),
@@ -372,7 +376,7 @@ describe('following a Git repository', () => {
   });
 });
 
-/** A leader with a store, and what it shows. */
+/** Simulates a leading operator with a store, and captures the problems that it reports. */
 class World {
   readonly store = new MemoryStore();
   readonly troubles = new Map<string, SourceTrouble | null>();
@@ -400,7 +404,7 @@ class World {
     this.#url = url;
   }
 
-  /** Another leader each time: with nothing but the store of the one before. */
+  /** Starts a new leader that shares only the store with its predecessor. */
   follow(changes: Partial<GitSettings> = {}): void {
     this.#follower?.stop();
     this.troubles.clear();
@@ -457,7 +461,7 @@ class World {
     this.#follower?.stop();
   }
 
-  /** The file of a Docker secret. */
+  /** Writes a secret file and returns its path. */
   secret(name: string, text: string): string {
     const path = join(this.#folder, name);
     writeFileSync(path, text);
@@ -468,7 +472,7 @@ class World {
     return (await this.store.read<SpecRecord>(specRecordName(cluster)))?.value;
   }
 
-  /** As its controller does when it first sees the cluster. */
+  /** Returns the state record, creating it if necessary as the controller would. */
   async state(): Promise<ClusterState> {
     const name = stateRecordName('orders');
     const present = await this.store.read<ClusterState>(name);
@@ -505,7 +509,8 @@ class World {
   async until(isReached: () => Promise<boolean> | boolean): Promise<void> {
     const deadlineMs = performance.now() + PATIENCE_MS;
     while (!(await isReached())) {
-      if (performance.now() > deadlineMs) throw new Error(`never reached: ${this.#shown()}`);
+      if (performance.now() > deadlineMs)
+        throw new Error(`timed out; current state: ${this.#shown()}`);
       await this.state();
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
@@ -536,15 +541,15 @@ class World {
   }
 }
 
-/** A slow machine has so long for what takes a moment. */
+/** The timeout is generous to allow for slow machines. */
 const PATIENCE_MS = 60_000;
 
-/** Git's times are whole seconds. */
+/** Waits for the next second, because Git timestamps have one-second resolution. */
 async function nextSecond(): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, 1_001 - (Date.now() % 1_000)));
 }
 
-/** For how long nothing else could be done meanwhile, in ms. */
+/** Returns the longest event loop stall during an operation, in milliseconds. */
 async function longestDelay(what: () => Promise<unknown>): Promise<number> {
   let longest = 0;
   let last = performance.now();

@@ -1,4 +1,4 @@
-/** The guard and the fence with real PostgreSQL: nothing of it is left when they are done. */
+/** Verifies that no PostgreSQL process survives the watchdog or fencing. */
 import { existsSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,12 +11,12 @@ import { BareServer, signal, until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
 const SESSIONS = 20;
-/** Time for what must not happen. */
+/** How long to wait before concluding that an event did not happen. */
 const MARGIN_MS = 300;
-/** A machine may be busy with something else: the figures are printed. */
+/** The limit allows for a busy machine. The measured times are printed. */
 const LATE_MAX_MS = 500;
 
-describe('guard and fence', () => {
+describe('watchdog and fence', () => {
   const binDirectory = findBinDirectory();
   let server: BareServer | null = null;
   let manager: BareManager;
@@ -42,13 +42,13 @@ describe('guard and fence', () => {
 
   after(() => server?.remove());
 
-  describe('the guard', () => {
-    it('kills at the deadline, a busy orphan of a killed postmaster too', async () => {
+  describe('the watchdog', () => {
+    it('kills all processes at the deadline, including a busy orphaned backend', async () => {
       await expectOnTime('deadline until the orphan was gone', async () => {
         await manager.call({ kind: 'start' });
         const orphan = await bare().busyBackend();
         const deadlineMs = await held(600);
-        // Or the manager would clean up before the guard has to.
+        // Freeze the instance manager, or it would clean up before the watchdog does.
         manager.signal('SIGSTOP');
         process.kill(bare().postmasterPid, 'SIGKILL');
         await sleep(MARGIN_MS);
@@ -58,7 +58,7 @@ describe('guard and fence', () => {
       });
     });
 
-    it('kills the manager too when that hangs', async () => {
+    it('also kills an unresponsive instance manager', async () => {
       await expectOnTime('deadline until the last process was gone', async () => {
         await manager.call({ kind: 'start' });
         await bare().write(SESSIONS);
@@ -69,12 +69,12 @@ describe('guard and fence', () => {
         expect(await manager.ended()).to.equal('SIGKILL');
         note('deadline until the manager was gone', performance.now() - deadlineMs);
         await until(() => !existsSync(`/proc/${guardPid}`));
-        expect(manager.log).to.include('The instance manager hangs');
+        expect(manager.log).to.include('the instance manager was unresponsive');
         return goneAtMs - deadlineMs;
       });
     });
 
-    it('leaves a manager alone that lives', async () => {
+    it('does not kill a responsive instance manager', async () => {
       await expectOnTime('deadline until the last process was gone', async () => {
         await manager.call({ kind: 'start' });
         const deadlineMs = await held(100);
@@ -82,8 +82,8 @@ describe('guard and fence', () => {
       });
       await manager.until(({ report }) => report.state === 'stopped');
       await sleep(1500);
-      expect(manager.log).to.include('the guard has killed PostgreSQL');
-      // It guards what is started next.
+      expect(manager.log).to.include('The watchdog killed PostgreSQL');
+      // The watchdog must also cover the next PostgreSQL process.
       await manager.call({ kind: 'start' });
       await held(100);
       await bare().gone();
@@ -99,7 +99,7 @@ describe('guard and fence', () => {
           await held(200);
           for (const call of first) await manager.call(call);
           await sleep(200 + MARGIN_MS);
-          // Had it acted on the first deadline, nothing would be left to kill at this one.
+          // These processes would be gone if the watchdog had acted on the first deadline.
           expect(bare().processes).not.to.be.empty;
           const deadlineMs = await held(200);
           return (await bare().gone()) - deadlineMs;
@@ -123,7 +123,7 @@ describe('guard and fence', () => {
       });
     });
 
-    it('kills as soon as everything thaws after the deadline, and no living manager', async () => {
+    it('kills PostgreSQL but not the instance manager after a freeze that outlasts the deadline', async () => {
       for (let round = 1; round <= 3; round += 1) {
         await expectOnTime('thaw until the last process was gone', async () => {
           await manager.call({ kind: 'start' });
@@ -141,7 +141,7 @@ describe('guard and fence', () => {
       }
     });
 
-    it('kills when the manager dies, and ends', async () => {
+    it('kills PostgreSQL and exits when the instance manager dies', async () => {
       await manager.call({ kind: 'start' });
       await bare().write(SESSIONS);
       const guardPid = manager.guardPid;
@@ -151,7 +151,7 @@ describe('guard and fence', () => {
       await until(() => !existsSync(`/proc/${guardPid}`));
     });
 
-    it('is started again, and knows the deadline', async () => {
+    it('keeps the deadline after being restarted', async () => {
       await expectOnTime('deadline until the last process was gone', async () => {
         await manager.call({ kind: 'start' });
         const deadlineMs = await held(10_000);
@@ -163,7 +163,7 @@ describe('guard and fence', () => {
       });
     });
 
-    it('ends when it is told to, and leaves PostgreSQL alone', async () => {
+    it('exits on request without killing PostgreSQL', async () => {
       await manager.call({ kind: 'start' });
       const guardPid = manager.guardPid;
       await held(200);
@@ -175,7 +175,7 @@ describe('guard and fence', () => {
       for (const pid of left) signal(pid, 'SIGKILL');
     });
 
-    it('spares who works elsewhere, and a shell of a person in the directory', async () => {
+    it("spares unrelated processes and a user's shell in the data directory", async () => {
       await manager.call({ kind: 'start' });
       const shell = bare().help('script', [
         '-qec',
@@ -183,7 +183,7 @@ describe('guard and fence', () => {
         '/dev/null',
       ]);
       const other = bare().help('sleep', ['1000']);
-      // The shell's own process, not `script`, which waits for it elsewhere.
+      // Check the shell rather than its parent `script`, which has a different working directory.
       await until(() => worksIn(childOf(shell.pid), bare().directory));
       await held(100);
       await bare().gone();
@@ -197,14 +197,17 @@ describe('guard and fence', () => {
     return server;
   }
 
-  /** Holds the deadline, and says when it is, as seen from here: never later than it really is. */
+  /** Sets the deadline and returns a lower bound for it on this process's clock. */
   async function held(inMs: number): Promise<number> {
     const nowMs = performance.now();
     await manager.call({ kind: 'hold', inMs });
     return nowMs + inMs;
   }
 
-  /** Never early, and as late as a busy machine makes it. Each time begins with another manager. */
+  /**
+   * Asserts that an action is never early and at most slightly late. Retries use a new instance
+   * manager.
+   */
   async function expectOnTime(what: string, lateness: () => Promise<number>): Promise<void> {
     await expectQuick(LATE_MAX_MS, async () => {
       const lateMs = await lateness();
@@ -224,8 +227,8 @@ describe('guard and fence', () => {
     console.log(`      ${what}: ${ms.toFixed(0)} ms`);
   }
 
-  describe('the fence', () => {
-    it('stops a server that runs within a moment, and may be called twice', async () => {
+  describe('fencing', () => {
+    it('stops a running server quickly and can be called twice', async () => {
       await manager.call({ kind: 'start' });
       expect(manager.last?.mayWrite).to.equal(true);
       await bare().write(SESSIONS);
@@ -235,10 +238,10 @@ describe('guard and fence', () => {
       expectFenced();
       const { report } = await manager.until(({ report: { state } }) => state === 'stopped');
       expect(report).to.have.nested.property('control.clusterState', 'shut down');
-      expect(manager.log).not.to.include('has ended by itself');
+      expect(manager.log).not.to.include('PostgreSQL exited unexpectedly');
     });
 
-    it('does not wait for a standby that is silent', async () => {
+    it('does not wait for an unresponsive standby', async () => {
       await expectFencedWithin(600, 2000, async () => {
         await manager.call({ kind: 'start' });
         await bare().silentStandby();
@@ -246,7 +249,7 @@ describe('guard and fence', () => {
       });
     });
 
-    it('breaks into an ordinary stop that takes its time', async () => {
+    it('interrupts a slow normal shutdown', async () => {
       let stopped: Promise<void> | undefined;
       await expectFencedWithin(300, 2000, async () => {
         await manager.call({ kind: 'start' });
@@ -258,7 +261,7 @@ describe('guard and fence', () => {
       await stopped;
     });
 
-    it('kills what does not listen', async () => {
+    it('kills a postmaster that does not respond to signals', async () => {
       await expectFencedWithin(400, 1500, async () => {
         await manager.call({ kind: 'start' });
         signal(bare().postmasterPid, 'SIGSTOP');
@@ -266,14 +269,14 @@ describe('guard and fence', () => {
       });
     });
 
-    it('kills at once when it is too late for anything else', async () => {
+    it('kills immediately if the deadlines have passed', async () => {
       await manager.call({ kind: 'start' });
       await manager.call(fence(-200, -100));
       expectFenced();
-      expect(manager.log).to.include('killing all of its processes');
+      expect(manager.log).to.include('killing all PostgreSQL processes');
     });
 
-    it('ends a start in crash recovery, of which the length was known', async () => {
+    it('aborts crash recovery after reporting the amount of WAL to replay', async () => {
       await manager.call({ kind: 'start' });
       bare().sql('create table if not exists filled as select generate_series(1, 3000000) as n');
       const redo = bare().sql('select redo_lsn from pg_control_checkpoint()');
@@ -291,7 +294,7 @@ describe('guard and fence', () => {
       expect((await failure).code).to.equal('Fenced');
     });
 
-    it('ends a start that has not begun yet, and lets none begin meanwhile', async () => {
+    it('cancels a pending start and rejects new starts while in progress', async () => {
       const early = failureOf(manager.call({ kind: 'start' }));
       await manager.call(fence(1000, 2000));
       expect((await early).code).to.equal('Fenced');
@@ -306,7 +309,7 @@ describe('guard and fence', () => {
       expectFenced();
     });
 
-    it('ends a promotion', async () => {
+    it('aborts a promotion', async () => {
       writeFileSync(join(bare().directory, 'standby.signal'), '');
       await manager.call({ kind: 'start' });
       expect(manager.last).to.deep.include({ mayWrite: false });
@@ -318,7 +321,7 @@ describe('guard and fence', () => {
       expect(manager.history.slice(seen).some(({ mayWrite }) => mayWrite)).to.equal(true);
     });
 
-    it('has nothing to do when nothing runs', async () => {
+    it('does nothing if PostgreSQL is not running', async () => {
       await manager.call(fence(1000, 2000));
       expectFenced();
     });

@@ -1,7 +1,7 @@
 /**
- * A slot keeps the oldest rows that its standby has said it needs. After a change of primary the old
- * one's slots kept that for ever, and passed it on with their own feedback: VACUUM removed nothing any
- * more, on any server.
+ * Regression: a slot retains the xmin from its standby's last feedback. After a switchover, the old
+ * primary kept that xmin indefinitely and sent it upstream, which stopped VACUUM from removing rows
+ * on every server.
  */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
@@ -38,7 +38,7 @@ describe('hot_standby_feedback', function () {
   after(async () => await pair?.end());
 
   it('VACUUM removes rows after a switchover, and the slots keep their WAL', async () => {
-    if (pair === null) throw new Error('there is no pair');
+    if (pair === null) throw new Error('the servers were not started');
     const { primary: old, standby: next } = pair;
     await old.sql('create table item as select generate_series(1, 5000) id');
     await eventually(async () => expect(await old.sql(SLOTS)).to.match(/^pgswarm_pg2 \d+$/));

@@ -1,6 +1,7 @@
 /**
- * Incremental backups of a standby. When little was replayed since the parent, PostgreSQL refuses to
- * take one, and did so every day on a quiet database: then the backup is a full one, and says why.
+ * PostgreSQL rejects an incremental backup on a standby that has replayed little WAL since the
+ * parent backup, which happened daily on idle databases. pgswarm must then take a full backup and
+ * record why.
  */
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,7 +37,7 @@ describe('incremental backups of a standby', function () {
     primary.initialise();
     running.push(() => primary.stop('immediate'));
     if (Number(primary.sql('show server_version_num')) < 170_000) {
-      console.log('    skipped: PostgreSQL 17 is the first that takes them');
+      console.log('    skipped: requires PostgreSQL 17 or later');
       this.skip();
     }
     primary.sql('alter system set summarize_wal = on');
@@ -78,17 +79,18 @@ describe('incremental backups of a standby', function () {
     return rows;
   }
 
-  it('are full ones while nothing is replayed, with the reason', async () => {
+  it('fall back to a full backup, with a reason, if no WAL was replayed', async () => {
     const first = await take(null);
     const second = await take(first.id);
     expect(second).to.deep.include({
       parent: null,
-      because: 'a test; full, since this standby has replayed too little since the one before',
+      because:
+        'a test; taken as a full backup because this standby has not replayed enough WAL since the parent backup',
     });
     expect(await rowsOf(second)).to.equal('100|5050');
   });
 
-  it('hold the changes only when there are some', async () => {
+  it('are incremental if the data has changed', async () => {
     const first = await take(null);
     primary.sql('insert into item select generate_series(101, 200)');
     primary.sql('checkpoint');
@@ -103,9 +105,11 @@ describe('incremental backups of a standby', function () {
     expect(await rowsOf(second)).to.equal('200|20100');
   });
 
-  it('are full ones when the one before is gone', async () => {
+  it('fall back to a full backup if the parent is missing', async () => {
     const { parent, because } = await take('20200101T000000Z');
     expect(parent).to.equal(null);
-    expect(because).to.equal('a test; full, since the one before is not here any more');
+    expect(because).to.equal(
+      'a test; taken as a full backup because the parent backup no longer exists on this server',
+    );
   });
 });

@@ -1,4 +1,4 @@
-/** Two instance managers with real PostgreSQL on this machine, told what to be by a fake leader. */
+/** Tests two local instance managers with real PostgreSQL, controlled by a fake leader. */
 import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
@@ -26,7 +26,7 @@ const SETTINGS = settingsWith({ archive: { compression: 'zstd', timeoutMs: 300_0
 const isStopped = ({ postgres, obeys }: Report): boolean =>
   postgres.state === 'stopped' && obeys?.task === 'stop';
 
-/** What a standby is told besides its upstream. */
+/** The fields of a standby task other than its upstream. */
 const STANDBY = { slots: [], sync: null, restartFor: null } as const;
 
 describe('an instance manager with PostgreSQL', () => {
@@ -89,7 +89,7 @@ describe('an instance manager with PostgreSQL', () => {
     }
   });
 
-  it('reports an empty volume and does nothing by itself', async () => {
+  it('reports an empty volume and waits for an assignment', async () => {
     leader.assign('pg1', { kind: 'wait', because: 'test' });
     leader.assign('pg2', { kind: 'wait', because: 'test' });
     const { report } = await leader.until('pg1', ({ obeys }) => obeys?.task === 'wait');
@@ -107,7 +107,8 @@ describe('an instance manager with PostgreSQL', () => {
     const filled = await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
     note('initialise', filled.atMs - beganAtMs);
     const { volume, postgres } = filled.report;
-    if (volume.kind !== 'tagged' || postgres.state !== 'stopped') throw new Error('not filled');
+    if (volume.kind !== 'tagged' || postgres.state !== 'stopped')
+      throw new Error('the volume was not initialised');
     systemIdentifier = volume.tag.systemIdentifier;
     expect(volume.tag).to.include({ cluster: CLUSTER, server: 'pg1', volumeId: 'v1' });
     expect(postgres.control?.systemIdentifier).to.equal(systemIdentifier);
@@ -126,7 +127,7 @@ describe('an instance manager with PostgreSQL', () => {
   });
 
   it('clones into an empty volume, and streams', async () => {
-    // As in the first moments of a primary, which has its roles set when it accepts writes already.
+    // Simulate a new primary that accepts writes but has not configured its roles yet.
     const password = await pg1.sql(
       "select rolpassword from pg_authid where rolname = 'pgswarm_replication'",
     );
@@ -137,7 +138,7 @@ describe('an instance manager with PostgreSQL', () => {
     await pg1.sql(`alter role pgswarm_replication password '${password}'`);
     const filled = await leader.until('pg2', ({ volume }) => volume.kind === 'tagged');
     note('clone', filled.atMs - beganAtMs);
-    expect(pg2.log, 'nobody is to read of that').not.to.match(/has not worked/);
+    expect(pg2.log, 'a transient login failure must not be logged').not.to.match(/Action failed/);
     const startedAtMs = performance.now();
     leader.assign('pg2', { kind: 'standby', upstream: upstream('pg2', pg1, 'pg1'), ...STANDBY });
     const streaming = await leader.until('pg2', isStreaming);
@@ -151,7 +152,7 @@ describe('an instance manager with PostgreSQL', () => {
     }
   });
 
-  it('switches over and back, and the end of the WAL is where the standby knows it', async () => {
+  it('switches over and back, with the standby replaying exactly to the end of the WAL', async () => {
     for (const round of [1, 2, 3, 4]) {
       const [from, to] = round % 2 === 1 ? (['pg1', 'pg2'] as const) : (['pg2', 'pg1'] as const);
       await switchover(from, to, round);
@@ -181,7 +182,7 @@ describe('an instance manager with PostgreSQL', () => {
       ({ postgres: standby }) =>
         standby.state === 'standby' && compareLsn(standby.replayedLsn, endLsn) >= 0,
     );
-    // Exactly: there is nothing after the shutdown checkpoint, and it was not counted short.
+    // The LSNs must be equal, because no WAL follows the shutdown checkpoint.
     if (replayed.report.postgres.state === 'standby') {
       expect(replayed.report.postgres.replayedLsn).to.equal(endLsn);
     }
@@ -197,7 +198,7 @@ describe('an instance manager with PostgreSQL', () => {
     note(`round ${round}: stop`, stopped.atMs - stopAtMs);
     note('  replayed', Math.max(replayed.atMs - stopAtMs, 0));
     note('  promote', promoted.atMs - promoteAtMs);
-    note('  write gap in all', promoted.atMs - stopAtMs);
+    note('  total write downtime', promoted.atMs - stopAtMs);
     note('  rejoin', rejoined.atMs - standbyAtMs);
     leader.assign(to, primary(null, [from]));
     await eventually(
@@ -206,7 +207,7 @@ describe('an instance manager with PostgreSQL', () => {
     );
   }
 
-  it('hands the lock on the volume to every process of PostgreSQL', () => {
+  it('passes the volume lock on to PostgreSQL', () => {
     const files = readdirSync(`/proc/${pg1.postmasterPid}/fd`).map((fd) =>
       readlinkSync(`/proc/${pg1.postmasterPid}/fd/${fd}`),
     );
@@ -228,7 +229,7 @@ describe('an instance manager with PostgreSQL', () => {
     for (const each of [pg1, pg2]) expect(each.log).not.to.match(/(replication|owner)-password/);
   });
 
-  it('applies changed settings by reload, and says which need a restart', async () => {
+  it('reloads changed settings and reports those that need a restart', async () => {
     const parameters = { ...SETTINGS.parameters, work_mem: '5MB', max_connections: '41' };
     leader.assign('pg1', primary(null, ['pg2']), { settings: { ...SETTINGS, parameters } });
     const { report } = await leader.until(
@@ -244,7 +245,7 @@ describe('an instance manager with PostgreSQL', () => {
     );
   });
 
-  it('drops slots of servers that are gone', async () => {
+  it('drops the slots of removed servers', async () => {
     leader.assign('pg1', primary(null, ['pg2', 'pg3']));
     const slots = async (): Promise<string> =>
       await pg1.sql("select string_agg(slot_name, ' ' order by 1) from pg_replication_slots");
@@ -253,8 +254,8 @@ describe('an instance manager with PostgreSQL', () => {
     await eventually(async () => (await slots()) === 'pgswarm_pg2');
   });
 
-  it('kills what outlives a killed postmaster, and starts it again in place', async () => {
-    // It never waits, so it does not notice the postmaster's death.
+  it('kills orphaned backends after a postmaster crash and restarts in place', async () => {
+    // A busy backend never waits, so it does not notice that the postmaster has died.
     void pg1.sql('do $$ begin loop end loop; end $$').catch(() => undefined);
     const busy = "select pid from pg_stat_activity where query like 'do %' and state = 'active'";
     await eventually(async () => (await pg1.sql(busy)) !== '');
@@ -272,7 +273,7 @@ describe('an instance manager with PostgreSQL', () => {
     await leader.until('pg2', isStreaming);
   });
 
-  it('tells of every end that nobody had asked for', async () => {
+  it('reports every unexpected termination', async () => {
     const told = async (reason: string): Promise<string> => {
       const last = ({ interruptions }: Report) => interruptions?.at(-1);
       const { report } = await leader.until('pg1', (each) => last(each)?.reason === reason);
@@ -283,15 +284,15 @@ describe('an instance manager with PostgreSQL', () => {
     const asleep = "select pid from pg_stat_activity where query like '%pg_sleep(600)' limit 1";
     await eventually(async () => (await pg1.sql(asleep)) !== '');
     process.kill(Number(await pg1.sql(asleep)), 'SIGKILL');
-    expect(await told('SessionsEnded')).to.match(/^ended all sessions: .*signal 9/);
+    expect(await told('SessionsEnded')).to.match(/^terminated all sessions: .*signal 9/);
     process.kill(pg1.postmasterPid, 'SIGKILL');
-    expect(await told('Crashed')).to.equal('ended by itself: signal SIGKILL');
+    expect(await told('Crashed')).to.equal('exited unexpectedly: signal SIGKILL');
     await pg1.die();
     leader.forget('pg1');
     await pg1.start();
-    // A former primary starts only when it is told its role.
+    // A former primary starts only after it receives an assignment.
     leader.assign('pg1', primary(null, ['pg2']));
-    expect(await told('NotShutDown')).to.include('its container or its machine had ended');
+    expect(await told('NotShutDown')).to.include('its container or node stopped unexpectedly');
     pg1.signal('SIGTERM');
     await pg1.ended();
     leader.forget('pg1');
@@ -302,7 +303,7 @@ describe('an instance manager with PostgreSQL', () => {
     await leader.until('pg2', isStreaming);
   });
 
-  it('tries settings and pg_hba.conf before it takes them, and stays able to start', async () => {
+  it('validates settings and pg_hba.conf before applying them, so restarts still work', async () => {
     const bad: readonly { readonly settings: InstanceSettings; readonly reason: string }[] = [
       { settings: { ...SETTINGS, parameters: { work_mam: '4MB' } }, reason: 'ParameterRefused' },
       { settings: { ...SETTINGS, hba: ['host all all 10.0.0.0/99 md5'] }, reason: 'HbaRefused' },
@@ -320,12 +321,12 @@ describe('an instance manager with PostgreSQL', () => {
     await leader.until('pg2', isStreaming);
   });
 
-  it('stops PostgreSQL in order on SIGTERM, and starts a standby again by itself', async () => {
+  it('stops PostgreSQL cleanly on SIGTERM and restarts a standby without an assignment', async () => {
     const beganAtMs = performance.now();
     pg2.signal('SIGTERM');
     pg2.signal('SIGTERM');
     expect(await pg2.ended()).to.equal(0);
-    note('SIGTERM until the end', performance.now() - beganAtMs);
+    note('SIGTERM until exit', performance.now() - beganAtMs);
     expect(leader.last('pg2')?.postgres.state).to.equal('stopped');
     expect(await pg2.controlData()).to.match(/cluster state: +shut down in recovery/);
     leader.forget('pg2');
@@ -339,7 +340,7 @@ describe('an instance manager with PostgreSQL', () => {
     await leader.until('pg2', isStreaming);
   });
 
-  it('is told another upstream at the very moment in which it starts', async () => {
+  it('handles an upstream assignment that arrives during startup', async () => {
     for (let round = 1; round <= 3; round += 1) {
       pg2.signal('SIGTERM');
       await pg2.ended();
@@ -348,11 +349,11 @@ describe('an instance manager with PostgreSQL', () => {
       const loggedBefore = pg2.log.length;
       await pg2.start();
       await leader.until('pg2', isStreaming);
-      expect(pg2.log.slice(loggedBefore)).not.to.include('has ended by itself');
+      expect(pg2.log.slice(loggedBefore)).not.to.include('PostgreSQL exited unexpectedly');
     }
   });
 
-  it('says why it does not stream', async () => {
+  it('reports why a standby is not streaming', async () => {
     const from = { ...upstream('pg2', pg1, 'pg1'), slot: 'pgswarm_absent' };
     leader.assign('pg2', { kind: 'standby', upstream: from, ...STANDBY });
     const { report } = await leader.until('pg2', ({ problem }) => problem !== null);
@@ -362,7 +363,7 @@ describe('an instance manager with PostgreSQL', () => {
     await leader.until('pg2', (each) => isStreaming(each) && each.problem === null);
   });
 
-  it('leaves a former primary alone until it is told its role', async () => {
+  it('does not start a former primary until it is assigned a role', async () => {
     pg1.signal('SIGTERM');
     expect(await pg1.ended()).to.equal(0);
     const loggedBefore = pg1.log.length;
@@ -379,14 +380,14 @@ describe('an instance manager with PostgreSQL', () => {
     await leader.until('pg2', isStreaming);
   });
 
-  it('ignores an assignment of an older term', async () => {
+  it('ignores an assignment from an older term', async () => {
     leader.assign('pg2', { kind: 'stop', because: 'late' }, { term: 0 });
-    await eventually(() => Promise.resolve(pg2.log.includes('Assignment ignored')));
+    await eventually(() => Promise.resolve(pg2.log.includes('Ignored an assignment')));
     expect((await pg2.get('/healthz')).body['state']).to.equal('standby');
     leader.assign('pg2', { kind: 'standby', upstream: upstream('pg2', pg1, 'pg1'), ...STANDBY });
   });
 
-  it('leaves an empty volume when it is killed while it clones', async () => {
+  it('leaves an empty volume if killed during a clone', async () => {
     const pg3 = instance('pg3');
     await pg3.start();
     leader.assign('pg3', { kind: 'clone', volumeId: 'v3', from: upstream('pg3', pg1, 'pg1') });
@@ -404,7 +405,7 @@ describe('an instance manager with PostgreSQL', () => {
     await pg3.ended();
   });
 
-  it('says why it cannot clone, and touches nothing', async () => {
+  it('reports why a clone failed and leaves the volume unchanged', async () => {
     const pg3 = instance('pg3');
     await pg3.start();
     const from = upstream('pg3', pg1, 'pg1');
@@ -427,13 +428,13 @@ describe('an instance manager with PostgreSQL', () => {
       'pg3',
       (each) => each.problem?.reason === 'VersionMismatch',
     );
-    expect(report.problem?.message).to.match(/is to have PostgreSQL 9 .* --postgres 9/);
+    expect(report.problem?.message).to.match(/requires PostgreSQL 9, .* --postgres 9/);
     expect(report.volume.kind).to.equal('empty');
     pg3.signal('SIGTERM');
     await pg3.ended();
   });
 
-  it('refuses a volume of another server', async () => {
+  it('rejects a volume that belongs to a different server', async () => {
     const pg4 = instance('pg4');
     pg4.place('pgswarm.json', readFileSync(join(pg2.volume, 'pgswarm.json'), 'utf8'));
     pg4.placeDirectory('pgdata');
@@ -442,7 +443,9 @@ describe('an instance manager with PostgreSQL', () => {
     const { report } = await leader.until('pg4', ({ problem }) => problem !== null);
     console.log(`      ${report.problem?.message ?? ''}`);
     expect(report.problem?.reason).to.equal('VolumeForeign');
-    expect(report.problem?.message).to.include('it belongs to server pg2 of cluster orders');
+    expect(report.problem?.message).to.include(
+      'the volume belongs to server pg2 of cluster orders',
+    );
     pg4.signal('SIGTERM');
     await pg4.ended();
   });
@@ -452,7 +455,7 @@ describe('an instance manager with PostgreSQL', () => {
   });
 });
 
-/** A zombie, which only waits to be reaped, is not alive. */
+/** A zombie process does not count as alive. */
 function isAlive(pid: number): boolean {
   try {
     return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
@@ -465,7 +468,7 @@ async function eventually(isSo: () => Promise<boolean>, timeoutMs = 60_000): Pro
   for (const deadline = Date.now() + timeoutMs; ;) {
     if (await isSo().catch(() => false)) return;
     if (Date.now() > deadline) {
-      throw new Error(`did not happen within ${timeoutMs} ms: ${String(isSo)}`);
+      throw new Error(`timed out after ${timeoutMs} ms waiting for: ${String(isSo)}`);
     }
     await new Promise((resolve) => setTimeout(resolve, 20));
   }

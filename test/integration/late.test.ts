@@ -1,6 +1,6 @@
 /**
- * Standbys that are delayed on purpose, with real PostgreSQL: one that is fed from the archive alone,
- * beside a pair. It asks the archives of the others for what it needs.
+ * Tests a delayed standby with real PostgreSQL. It runs alongside a primary and a regular standby,
+ * and fetches WAL from their archives.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
@@ -22,7 +22,7 @@ const SETTINGS = settingsWith({ hba: [] });
 const SHIPPED: LateSpec = { replication: 'archive', hotStandby: true, applyDelayMs: 0 };
 const DELAYED: LateSpec = { ...SHIPPED, replication: 'streaming', applyDelayMs: 3_600_000 };
 
-/** What a standby is told besides its upstream. */
+/** The fields of a standby task other than its upstream. */
 const STANDBY = { slots: [], sync: null, restartFor: null } as const;
 const PRIMARY: Extract<Task, { kind: 'primary' }> = {
   kind: 'primary',
@@ -35,7 +35,7 @@ const PRIMARY: Extract<Task, { kind: 'primary' }> = {
 
 const isStandby = ({ postgres }: Report): boolean => postgres.state === 'standby';
 
-describe('a standby that is delayed on purpose', function () {
+describe('a delayed standby', function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();
@@ -69,10 +69,10 @@ describe('a standby that is delayed on purpose', function () {
     ...{ kind: 'standby' as const, upstream: upstream(from, server, slot) },
     ...STANDBY,
   });
-  /** pg3 is told to be late in this way, from now on. */
+  /** Assigns a task to pg3 with the given delay settings. */
   const assignLate = (task: Task, late: LateSpec): void =>
     leader.assign('pg3', task, { settings: { ...SETTINGS, late }, others: ['pg1', 'pg2'] });
-  /** Everything that the server has written so far is in its archive when this returns. */
+  /** Waits until all WAL that the server has written so far is archived. */
   const archived = async (server: string, from: InstanceProcess): Promise<string> => {
     const end = await from.sql('select pg_walfile_name(pg_switch_wal())');
     const { report } = await leader.until(
@@ -117,7 +117,7 @@ describe('a standby that is delayed on purpose', function () {
     if (process.env['KEEP'] === undefined) rmSync(root, { recursive: true, force: true });
   });
 
-  it('is cloned, and follows by what is archived, without a stream and without a slot', async () => {
+  it('is cloned and replays archived WAL without streaming or a slot', async () => {
     const clone = { kind: 'clone', volumeId: 'v3', from: upstream(pg1, 'pg1', null) } as const;
     assignLate(clone, SHIPPED);
     await leader.until('pg3', ({ volume }) => volume.kind === 'tagged');
@@ -137,11 +137,11 @@ describe('a standby that is delayed on purpose', function () {
     const slots =
       'select string_agg(slot_name, $$ $$ order by slot_name) from pg_replication_slots';
     expect(await pg1.sql(slots)).to.equal('pgswarm_pg1 pgswarm_pg2');
-    // What it has restored is in its own archive as well, without an alarm.
+    // Archiving the restored WAL locally must not cause a failure.
     expect(report.archive?.failure).to.equal(null);
   });
 
-  it('follows a new timeline by itself', async () => {
+  it('follows a new timeline automatically', async () => {
     await leader.stopFor('pg2', 'pg1');
     leader.nextTerm();
     leader.assign('pg2', PRIMARY);
@@ -153,7 +153,7 @@ describe('a standby that is delayed on purpose', function () {
     expect(leader.last('pg3')?.problem).to.equal(null);
   });
 
-  it('streams when it is told to, and replays commits only when their time has come', async () => {
+  it('streams if configured to, and replays commits only after the delay', async () => {
     await pg2.sql(`select pg_create_physical_replication_slot('${slotName('pg3')}')`);
     leader.assign('pg2', { ...PRIMARY, slots: ['pg1', 'pg2', 'pg3'].map(slotName) });
     assignLate(standby(pg2, 'pg2', 'pg3'), DELAYED);
@@ -174,7 +174,7 @@ describe('a standby that is delayed on purpose', function () {
     await untilCount('3');
   });
 
-  it('is warm without connections, and its position is seen all the same', async () => {
+  it('reports its position as a warm standby that accepts no connections', async () => {
     const warm: LateSpec = { ...SHIPPED, hotStandby: false };
     const task = standby(pg2, 'pg2', null);
     assignLate(task, warm);

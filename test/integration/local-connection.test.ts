@@ -1,4 +1,4 @@
-/** One connection for many: their statements wait for each other, and nobody waits for ever. */
+/** Statements on a shared connection are serialized, and each has its own timeout. */
 import { expect } from 'chai';
 import { LocalConnection } from '../../src/adapters/postgres/local-connection';
 import { BareServer } from './support/bare-server';
@@ -33,23 +33,23 @@ describe('statements on one connection', () => {
   const pid = async (timeoutMs = 5000): Promise<number | undefined> =>
     (await connection.query<{ pid: number }>(ANSWERS, { timeoutMs }))[0]?.pid;
 
-  it('are all answered by the same session', async () => {
+  it('all run in the same session', async () => {
     const pids = new Set(await Promise.all(Array.from({ length: 20 }, async () => await pid())));
     expect(pids.size).to.equal(1);
   });
 
-  it('do not fail with one that PostgreSQL refuses', async () => {
+  it("are not affected by another statement's error", async () => {
     const before = await pid();
     const refused = connection.query('select 1 / 0', { timeoutMs: 5000 }).catch(String);
     expect(await pid()).to.equal(before);
     expect(await refused).to.include('division by zero');
   });
 
-  it('are given up in their own time when an earlier one hangs; the next has a new session', async () => {
+  it('time out if an earlier statement hangs, after which a new session is opened', async () => {
     const before = await pid();
     const hanging = connection.query(SLEEPS, { timeoutMs: 60_000 }).catch(String);
-    expect(await pid(300).catch(String)).to.include('an earlier statement hangs');
-    // Its session is gone, too, long before its own time is over.
+    expect(await pid(300).catch(String)).to.include('timed out waiting for an earlier statement');
+    // The hung statement fails too, long before its own timeout, because the session is closed.
     expect(await hanging).to.be.a('string');
     expect(await pid())
       .to.be.a('number')

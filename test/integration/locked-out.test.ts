@@ -1,7 +1,7 @@
 /**
- * What people do to make a database safer, or just set, and what has locked pgswarm out of it: after each
- * of these a primary and its standby are seen, restarted, and change their roles, and an old primary is
- * rewound or cloned.
+ * Covers hardening measures and settings that have locked pgswarm out in the past. After each of
+ * them, pgswarm must still be able to monitor, restart and promote servers, and to rewind or
+ * reclone the old primary.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { primaryWith, settingsWith } from './support/told';
 import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
-/** An initdb beside whatever else the machine has to do. */
+/** The timeout allows for running initdb on a busy machine. */
 const PATIENCE_MS = 180_000;
 const SMALL = { shared_buffers: '32MB', max_connections: '40', autovacuum: 'off' };
 type Name = 'pg1' | 'pg2';
@@ -30,10 +30,10 @@ const other = (name: Name): Name => (name === 'pg1' ? 'pg2' : 'pg1');
 interface Step {
   readonly what: string;
   readonly sql?: readonly string[];
-  /** Where; rights and triggers are of one database. */
+  /** The database to run the statements in, because privileges and triggers are per database. */
   readonly database?: string;
   readonly parameters?: Readonly<Record<string, string>>;
-  /** For whoever comes next. */
+  /** Statements that revert the step for later tests. */
   readonly undo?: readonly string[];
 }
 
@@ -43,10 +43,10 @@ create function nobody() returns event_trigger language plpgsql
 create event trigger nobody on login execute function nobody();
 alter event trigger nobody enable always`;
 
-/** The sentences of the manual that somebody has followed, or a script for hardening. */
+/** Changes that a user might make by following the manual or a hardening script. */
 const STEPS: readonly Step[] = [
   {
-    what: 'transactions are serializable, which no standby can do, and may last a moment only',
+    what: 'works with serializable transactions by default and very short timeouts',
     parameters: {
       default_transaction_isolation: 'serializable',
       statement_timeout: '50',
@@ -55,7 +55,7 @@ const STEPS: readonly Step[] = [
     },
   },
   {
-    what: 'databases, functions and catalogs are not for everybody, and the replication role is limited',
+    what: 'works with revoked PUBLIC privileges and a restricted replication role',
     sql: [
       'revoke connect on database postgres from public',
       'revoke connect on database template1 from public',
@@ -72,7 +72,7 @@ const STEPS: readonly Step[] = [
     ],
   },
   {
-    what: 'a trigger refuses every login, and roles and databases have settings of their own',
+    what: 'works with a trigger that rejects all logins, and per-role and per-database settings',
     sql: [
       LOGIN_TRIGGER,
       "alter database postgres set session_preload_libraries = 'no_such_library'",
@@ -84,19 +84,19 @@ const STEPS: readonly Step[] = [
     undo: ['drop event trigger nobody', 'alter role all reset all'],
   },
   {
-    what: 'the database postgres is closed',
+    what: 'works if the postgres database does not allow connections',
     database: 'app',
     sql: ['alter database postgres allow_connections false'],
     undo: ['alter database postgres allow_connections true'],
   },
   {
-    what: 'the database postgres is dropped',
+    what: 'works if the postgres database is dropped',
     database: 'app',
     sql: ['drop database postgres with (force)'],
   },
 ];
 
-describeInTurn(4, 'a server from which everybody is locked out', function () {
+describeInTurn(4, 'a cluster with restrictive settings', function () {
   this.timeout(240_000);
 
   const binDirectory = findBinDirectory();
@@ -110,7 +110,7 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
   let generation = 1;
   let requests = 0;
   let rows = 0;
-  /** For the test's own sessions. */
+  /** Session options that let the test itself connect. */
   let letIn = '';
 
   const upstream = (name: Name): Upstream => {
@@ -123,7 +123,7 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     leader.assign(name, task, { settings: settingsWith({ parameters }), generation });
   }
 
-  /** Both get what they are by now, with the settings of now. */
+  /** Assigns both servers their current roles and settings. */
   function tell(restartFor: string | null = null): void {
     const standby = other(primary);
     assign(primary, primaryWith({ slots: [slotName(standby)], restartFor }));
@@ -140,7 +140,7 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     await sql(primary, text);
   }
 
-  /** By what they say from now on. */
+  /** Waits for new reports that show a primary and a streaming standby. */
   async function bothAreSeen(isSo: (report: Report) => boolean = () => true): Promise<void> {
     const from = leader.history.length;
     const seen = (name: Name, is: (report: Report) => boolean): boolean =>
@@ -162,7 +162,7 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     );
   }
 
-  /** The old primary has written something that the new one never had. */
+  /** Promotes the standby after the old primary has written a row that was not replicated. */
   async function replacePrimary(): Promise<void> {
     const old = primary;
     await stop(other(old));
@@ -226,12 +226,15 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     if (process.env['KEEP'] === undefined) rmSync(root, { recursive: true, force: true });
   });
 
-  it('a standby that replays nothing, and says why', async () => {
+  it('reports why replay is blocked on a standby', async () => {
     const standby = other(primary);
     const heldBy = ({ postgres }: Report): string | undefined =>
       postgres.state === 'standby' ? postgres.heldBy : undefined;
     await sql(standby, 'select pg_wal_replay_pause()');
-    await leader.until(standby, (report) => heldBy(report)?.startsWith('it is paused') === true);
+    await leader.until(
+      standby,
+      (report) => heldBy(report)?.startsWith('replay is paused') === true,
+    );
     await sql(standby, 'select pg_wal_replay_resume()');
     await leader.until(standby, (report) => heldBy(report) === undefined);
     await sql(primary, 'grant select on written to app');
@@ -249,13 +252,13 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     await sql(primary, 'alter table written add other int');
     const found = await leader.until(standby, (report) => heldBy(report) !== undefined);
     expect(heldBy(found.report)).to.match(
-      /^process \d+ of app is in the way \(select count\(\*\) as n from written\); select pg_terminate/,
+      /^process \d+ of user app is blocking replay \(select count\(\*\) as n from written\); to terminate the process, run: select pg_terminate/,
     );
     await reader.end();
     await leader.until(standby, (report) => heldBy(report) === undefined);
   });
 
-  it('a password that a person has set', async () => {
+  it('keeps a password set by a user', async () => {
     await sql(primary, "alter role app password 'my own'");
     const logIn = async (): Promise<void> => {
       const { port } = servers[primary];
@@ -270,7 +273,7 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     await logIn();
   });
 
-  it('a subscription: only what a standby follows has to answer within seconds', async () => {
+  it('uses short receiver timeouts only on standbys, so subscriptions are not affected', async () => {
     const shown = async (name: Name): Promise<string> =>
       await sql(
         name,
@@ -289,7 +292,7 @@ describeInTurn(4, 'a server from which everybody is locked out', function () {
     await expectEach();
   });
 
-  it('pgswarm itself: it says so, and corrected settings arrive all the same', async () => {
+  it('reports when pgswarm is locked out, and still applies new settings', async () => {
     await sql(primary, "create role admin superuser login password 'secret'");
     await sql(primary, 'alter role postgres nologin');
     const isTold = ({ postgres, problem }: Report): boolean =>

@@ -1,6 +1,6 @@
 /**
- * A logical replication slot made with `failover` goes along with the role of primary, there and back: who reads
- * from it misses nothing, and is never ahead of the standby that takes over.
+ * A logical slot created with `failover` must survive a switchover in both directions. Its consumer
+ * must not miss changes or get ahead of the standby that takes over.
  */
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,10 +18,10 @@ import { settingsWith } from './support/told';
 const PARAMETERS = { shared_buffers: '32MB', max_connections: '40', wal_level: 'logical' };
 const SETTINGS = `select string_agg(name || '=' || setting, ' ' order by name) from pg_settings
   where name in ('hot_standby_feedback', 'sync_replication_slots', 'synchronized_standby_slots')`;
-/** PostgreSQL looks for slots again 10 s after it has found one in its way. */
+/** PostgreSQL retries slot synchronization 10 s after it finds a conflicting slot. */
 const COPY_MS = 60_000;
 const READING_EVERY_MS = 300;
-/** Changes of primary under a subscriber; every third is by force. */
+/** The number of primary changes while a subscriber is connected. Every third is a failover. */
 const ROUNDS = Number(process.env['PGSWARM_ROUNDS'] ?? 3);
 const ROLE = "create role reader login replication password 'reader'";
 const FED = 'select count(*), count(distinct id), sum(id) from fed';
@@ -50,7 +50,7 @@ describe('logical replication slots', function () {
   after(async () => await pair?.end());
 
   const there = (): Pair => {
-    if (pair === null) throw new Error('there is no pair');
+    if (pair === null) throw new Error('the servers were not started');
     return pair;
   };
 
@@ -63,8 +63,8 @@ describe('logical replication slots', function () {
   }
 
   /**
-   * What is read is confirmed. A copy may not have heard of that yet: the last changes come again then, and a
-   * subscriber knows where it was.
+   * Consumes changes from the slot. A synchronized slot may lag and deliver the last changes again,
+   * so duplicates are skipped, as a subscriber would do.
    */
   async function readOn(server: InstanceProcess): Promise<void> {
     const changes = await server.sql(
@@ -86,13 +86,15 @@ describe('logical replication slots', function () {
       COPY_MS,
     );
 
-  /** Somebody reads meanwhile, as ever: a copy is complete when the slot has moved on. */
+  /**
+   * Keeps consuming while it waits, because synchronization completes only after the slot advances.
+   */
   async function untilCopied(server: PairName): Promise<void> {
     const end = new AbortController();
     const copied = untilSlot(server, ({ synced, usable }) => synced && usable).finally(() => {
       end.abort();
     });
-    // One after the other: what is read by a session that ends is confirmed, and nobody has it.
+    // Read sequentially, because changes consumed by a terminated session would be lost.
     while (!end.signal.aborted) {
       await write(1);
       await readOn(there().primary);
@@ -105,7 +107,7 @@ describe('logical replication slots', function () {
     expect(read).to.deep.equal(Array.from({ length: written }, (_, index) => index + 1));
   };
 
-  it('change no setting as long as there are none', async () => {
+  it('do not affect any setting until a slot exists', async () => {
     const { primary, standby } = there();
     const expected =
       /^hot_standby_feedback=off sync_replication_slots=off synchronized_standby_slots=$/;
@@ -113,7 +115,7 @@ describe('logical replication slots', function () {
     expect(await standby.sql(SETTINGS)).to.match(expected);
   });
 
-  it('are copied to the standby, and their subscribers wait for it', async () => {
+  it('are synchronized to the standby, and subscribers wait for that standby', async () => {
     const { primary, primaryName, standby, standbyName } = there();
     await primary.sql('create table item (id int)');
     await primary.sql(
@@ -131,7 +133,7 @@ describe('logical replication slots', function () {
     expectAllRead();
   });
 
-  it('give no subscriber what the standby lacks, until it is not waited for any more', async () => {
+  it('withhold changes that the standby lacks, until it is no longer required', async () => {
     const { primary, standby } = there();
     const receiver = Number(await standby.sql('select pid from pg_stat_wal_receiver'));
     process.kill(receiver, 'SIGSTOP');
@@ -149,7 +151,7 @@ describe('logical replication slots', function () {
     there().tell();
   });
 
-  it('go along with the role of primary, and back', async () => {
+  it('survive a switchover in both directions', async () => {
     for (const _ of ['there', 'back']) {
       const { primaryName: old, standbyName: next } = there();
       await write(3);
@@ -157,7 +159,7 @@ describe('logical replication slots', function () {
       await write(3);
       await readOn(there().primary);
       expectAllRead();
-      // What the old primary has is older now.
+      // The old primary's slot is now outdated.
       there().tell({}, { outdatedSlots: ['feed'] });
       await untilCopied(old);
       expect(there().primaryName).to.equal(next);
@@ -167,7 +169,7 @@ describe('logical replication slots', function () {
     await there().primary.sql("select pg_drop_replication_slot('feed')");
   });
 
-  it('let another PostgreSQL have every row once, through switchovers and a killed primary', async () => {
+  it('deliver each row exactly once across switchovers and a failover', async () => {
     const root = mkdtempSync(join(tmpdir(), 'pgswarm-subscriber-'));
     chmodSync(root, 0o755);
     const subscriber = await BackupServer.create(root, 'subscriber', findBinDirectory() ?? '');
@@ -177,7 +179,7 @@ describe('logical replication slots', function () {
     try {
       subscriber.sql("alter system set wal_retrieve_retry_interval = '200ms'");
       subscriber.sql('select pg_reload_conf()');
-      // Without a key: a row that comes twice is there twice.
+      // The table has no key, so duplicate deliveries are visible.
       const table = 'create table fed (id int)';
       subscriber.sql(table);
       for (const sql of [
@@ -217,7 +219,7 @@ describe('logical replication slots', function () {
     }
   });
 
-  /** Whatever the change of primary does to a write: what counts is what the table has. */
+  /** Writes continuously. Errors are ignored because only the final table contents are compared. */
   async function writeOn(ended: AbortSignal): Promise<void> {
     for (let id = 1; !ended.aborted; id += 1) {
       await there()
@@ -227,7 +229,7 @@ describe('logical replication slots', function () {
     }
   }
 
-  /** It has something that was written after this moment. */
+  /** Waits until the subscriber has a row that was written after this call. */
   async function untilFed(subscriber: BackupServer): Promise<void> {
     const last = 'select coalesce(max(id), 0) from fed';
     const before = Number(await there().primary.sql(last));

@@ -1,7 +1,6 @@
 /**
- * Goal: what the manifests for monitoring say works with a real Prometheus. Method: a real operator
- * (in this process), a real instance manager with PostgreSQL, and Debian's Prometheus with our own
- * configuration, which finds both through Docker's API.
+ * Tests the monitoring manifests with a real Prometheus. It discovers an in-process operator and an
+ * instance manager with PostgreSQL through a fake Docker API.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
@@ -22,11 +21,11 @@ import { operatorHere, type OperatorHere } from './support/operator-here';
 import { findPrometheus, Prometheus, promtool } from './support/prometheus';
 
 const CLUSTER = 'orders';
-/** As on the control network: each task has an address of its own, and all the same port. */
+/** As on the control network, tasks use different addresses and the same port. */
 const OPERATOR_ADDRESS = '127.0.0.2';
 const INSTANCE_ADDRESS = '127.0.0.3';
 
-/** One server, since this machine has one PostgreSQL port for each name; its leases are real. */
+/** The cluster has one server, because local servers cannot share a port. Its leases are real. */
 const declared = spec({
   cluster: CLUSTER,
   servers: [{ name: 'pg1', node: { hostname: 'n1' }, port: 5432 }],
@@ -99,7 +98,7 @@ describe('monitoring with a real Prometheus', function () {
     rmSync(root, { recursive: true, force: true });
   });
 
-  /** Waits until Prometheus has seen it. */
+  /** Waits until the expression has the given value in Prometheus. */
   const becomes = async (expression: string, value: number): Promise<void> => {
     await eventually(async () => {
       expect(await prometheus.value(expression), expression).to.equal(value);
@@ -113,7 +112,7 @@ describe('monitoring with a real Prometheus', function () {
   const shownBy = async (address: string): Promise<Response> =>
     await fetch(`http://${address}:${metricsPort}/metrics`);
 
-  it('finds the operator and the instance through Docker, and nobody else', async () => {
+  it('discovers only the operator and the instance manager through Docker', async () => {
     await becomes('sum(up)', 2);
     const targets = (await prometheus.query('up')).map(({ metric }) => metric);
     expect(
@@ -121,7 +120,7 @@ describe('monitoring with a real Prometheus', function () {
     ).to.have.members(['pgswarm_operator@n1 n1', 'pgswarm-orders-pg1@n1 n1']);
   });
 
-  it('sees who leads, who is primary, and under which lease', async () => {
+  it('reports the leader, the primary and the lease', async () => {
     await becomes('pgswarm_operator_leader', 1);
     await becomes('pgswarm_cluster_primary_up{cluster="orders"}', 1);
     await becomes('pgswarm_cluster_primary_info{cluster="orders", server="pg1"}', 1);
@@ -130,7 +129,7 @@ describe('monitoring with a real Prometheus', function () {
     await becomes('pgswarm_instance_lease_left_seconds <= bool 5', 1);
   });
 
-  it('counts rounds, decisions, writes and answers', async () => {
+  it('counts loop iterations, decisions, writes and heartbeats', async () => {
     await grows('sum(pgswarm_operator_decisions_total{rule="initialise"})', 0);
     const counts = [
       'pgswarm_operator_round_duration_seconds_count',
@@ -141,7 +140,7 @@ describe('monitoring with a real Prometheus', function () {
     for (const count of counts) await grows(count, 1);
   });
 
-  it('counts WAL that is archived, and the starts and crashes of PostgreSQL', async () => {
+  it('counts archived WAL and PostgreSQL starts and crashes', async () => {
     await becomes('pgswarm_instance_up', 1);
     const archived = 'pgswarm_instance_archived_bytes_total';
     const before = await eventually(() => prometheus.value(archived));
@@ -153,7 +152,7 @@ describe('monitoring with a real Prometheus', function () {
     await becomes('pgswarm_instance_up', 1);
   });
 
-  it('promtool finds nothing wrong with what is shown', async () => {
+  it("exposes metrics that pass promtool's checks", async () => {
     const exposition = await (await shownBy(OPERATOR_ADDRESS)).text();
     const response = await shownBy(INSTANCE_ADDRESS);
     expect(response.headers.get('content-type')).to.match(/^text\/plain; version=0\.0\.4/);
@@ -161,7 +160,7 @@ describe('monitoring with a real Prometheus', function () {
     for (const text of Object.values(shown)) await promtool(programs, ['check', 'metrics'], text);
   });
 
-  it('no secret is shown', () => {
+  it('exposes no secrets', () => {
     for (const text of Object.values(shown)) {
       expect(text).to.not.match(/password/);
       expect(text).to.not.include(key.toString('hex'));
@@ -169,7 +168,7 @@ describe('monitoring with a real Prometheus', function () {
   });
 
   for (const file of ['alerts.yml', 'dashboard.json']) {
-    it(`all that ${file} names is shown`, () => {
+    it(`exposes every metric used in ${file}`, () => {
       const types = Object.values(shown)
         .join('\n')
         .matchAll(/^# TYPE (\w+) (\w+)$/gm);
@@ -181,10 +180,10 @@ describe('monitoring with a real Prometheus', function () {
     });
   }
 
-  it('Prometheus understands every panel of the dashboard, and most show something', async () => {
+  it('evaluates every dashboard query and gets data for most', async () => {
     const expressions = expressionsOf(readMonitoring('dashboard.json'));
     expect(expressions).to.have.length.above(30);
-    // One server without a backup, of which nothing is wrong, and perhaps nothing is decided.
+    // These series can be absent for a single healthy, idle server without backups.
     const absent = /backup_last|drill_last|window_start|condition|write_gap|lag_bytes|decisions/;
     for (const expression of expressions) {
       const asked = expression.replaceAll('$cluster', CLUSTER).replaceAll('$__rate_interval', '1m');
@@ -195,7 +194,7 @@ describe('monitoring with a real Prometheus', function () {
     }
   });
 
-  it('Prometheus evaluates every alert', async () => {
+  it('evaluates every alert', async () => {
     await eventually(async () => {
       const rules = await prometheus.rules();
       expect(rules.filter(({ health }) => health !== 'ok')).to.deep.equal([]);
@@ -203,12 +202,12 @@ describe('monitoring with a real Prometheus', function () {
     });
   });
 
-  it('promtool finds nothing wrong with the files', async () => {
+  it("uses rules and a configuration that pass promtool's checks", async () => {
     await promtool(programs, ['check', 'rules', join(MONITORING, 'alerts.yml')]);
     await promtool(programs, ['check', 'config', join(MONITORING, 'prometheus.yml')]);
   });
 
-  it('an operator that does not lead any more tells of no cluster', async () => {
+  it('drops the cluster metrics when the operator loses leadership', async () => {
     await operator.leadership.release();
     await becomes('pgswarm_operator_leader', 0);
     expect(await (await shownBy(OPERATOR_ADDRESS)).text()).to.not.match(/^pgswarm_cluster_/m);
@@ -218,7 +217,7 @@ describe('monitoring with a real Prometheus', function () {
   });
 });
 
-/** Another address for the same thing. */
+/** Forwards connections from an address to a local port. */
 function passOn(at: { port: number; host: string }, target: () => number): NetServer {
   const server = createServer((socket) => {
     const onwards = connect(target(), '127.0.0.1');

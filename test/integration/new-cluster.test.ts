@@ -1,6 +1,6 @@
 /**
- * A new cluster from the archive of another one, with real PostgreSQL: as it was just before a table
- * was dropped. The other cluster goes on meanwhile, and nothing of its archive is changed.
+ * Restores a new cluster from another cluster's archive to just before a table was dropped. The
+ * source cluster keeps running, and its archive must not be modified.
  */
 import { randomBytes } from 'node:crypto';
 import {
@@ -61,7 +61,7 @@ const TIMES = `'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'`;
 
 const isFilled = ({ volume }: Report): boolean => volume.kind === 'tagged';
 
-describeInTurn(4, 'a new cluster from the archive of another one', function () {
+describeInTurn(4, "a new cluster restored from another cluster's archive", function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();
@@ -72,7 +72,7 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
   let copiesPort = 0;
   let source: InstanceProcess;
   const instances: InstanceProcess[] = [];
-  /** Of the last commit before the table is dropped. */
+  /** The last commit before the table is dropped. */
   let last: { readonly at: string; readonly xid: string; readonly lsn: string };
   let systemIdentifier = '';
 
@@ -83,14 +83,14 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     instances.push(new InstanceProcess({ ...options, binDirectory: binDirectory ?? '' }));
     return instances.at(-1)!;
   };
-  /** A server of a new cluster, with an archive of `orders` beside its own. */
+  /** Starts a server of a new cluster with access to an archive of `orders`. */
   const copy = async (server: string, directory = archive()): Promise<InstanceProcess> => {
     const made = instance('copies', server);
     made.variables = { PGSWARM_SOURCE_DIR: directory };
     await made.start();
     return made;
   };
-  /** Another volume with the same archive, to be spoilt. */
+  /** Copies the archive and damages the copy. */
   const spoilt = (name: string, spoil: (folder: string) => void): string => {
     const directory = join(root, name);
     cpSync(archive(), directory, { recursive: true });
@@ -150,7 +150,7 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     await eventually(async () => await source.sql('create role marker'));
     await source.sql('create table numbers (n int)');
     await source.sql('insert into numbers values (1)');
-    // It is the one to begin with for a point before the second.
+    // This backup is used for recovery targets before the second backup.
     await takeBackup(FIRST, { method: 'snapshot', format: 'plain' });
     await source.sql('insert into numbers values (2)');
     await source.sql("select pg_create_restore_point('between')");
@@ -173,7 +173,7 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     if (process.env['KEEP'] === undefined) rmSync(root, { recursive: true, force: true });
   });
 
-  it('is as the other one was just before a table was dropped, on a timeline of its own', async () => {
+  it('has the data from just before a table was dropped, on a new timeline', async () => {
     const seen = filesIn(archive());
     const pg1 = await copy('pg1');
     const { volume, postgres } = await restored('pg1', { time: last.at });
@@ -181,7 +181,7 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
       tag: { cluster: 'copies', server: 'pg1', systemIdentifier, volumeId: 'v1' },
     });
     expect(postgres).to.deep.include({ state: 'stopped', standbySignal: false });
-    if (postgres.state !== 'stopped') throw new Error('it runs');
+    if (postgres.state !== 'stopped') throw new Error('PostgreSQL is still running');
     expect(postgres.control).to.deep.include({ timeline: 2, clusterState: 'shut down' });
     expect(filesIn(archive())).to.deep.equal(seen);
 
@@ -190,12 +190,12 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     expect(await pg1.sql(NUMBERS)).to.equal('{1,2,3}');
     expect(await pg1.sql('show fsync')).to.equal('on');
     expect(await pg1.sql('show archive_mode')).to.equal('always');
-    // The database of its own spec was not in what is restored.
+    // The database in the new cluster's spec is not in the backup, so it must be created.
     const databases = `select datname from pg_database where datname in ('app', 'fresh') order by 1`;
     await eventually(async () => expect(await pg1.sql(databases)).to.equal('app\nfresh'));
   });
 
-  it('archives its own timeline from the fork on, in its own volume', async () => {
+  it('archives only its new timeline, in its own volume', async () => {
     const pg1 = instances.at(-1)!;
     const segment = await pg1.sql('select pg_walfile_name(pg_switch_wal())');
     const own = join(pg1.home, 'archive', systemIdentifier, 'wal');
@@ -228,7 +228,7 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     },
   ];
   for (const [index, { name, target, numbers }] of points.entries()) {
-    it(`is as the other one was at ${name}`, async () => {
+    it(`can be restored to ${name}`, async () => {
       const server = `pg${index + 3}`;
       const made = await copy(server);
       await restored(server, target());
@@ -239,27 +239,27 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     });
   }
 
-  it('refuses what cannot be reached, and tries again with what can', async () => {
+  it('rejects unreachable targets and then succeeds with a valid target', async () => {
     const made = await copy('pg5');
     const early = await refusal('pg5', restoring({ time: '2020-01-01T00:00:00Z' }));
     expect(early).to.match(
-      /2020-01-01T00:00:00Z is before the first usable backup.*earliest point/,
+      /2020-01-01T00:00:00Z\) is before the end of the oldest usable backup.*recovery window on timeline \d+ starts at/,
     );
     expect(await refusal('pg5', restoring({ lsn: '9/0' }))).to.match(
-      /9\/0 is not in reach: the archive's WAL ends at/,
+      /9\/0\) is unreachable: the archived WAL ends at/,
     );
     expect(await refusal('pg5', restoring({ name: 'nowhere' }))).to.match(
-      /restore point "nowhere" is not in the WAL.*the earliest point is/,
+      /restore point "nowhere" was not found in the WAL.*recovery window on timeline \d+ starts at/,
     );
     expect(await refusal('pg5', restoring({ latest: true }, '20200101T000000Z'))).to.include(
-      'it holds no base backup 20200101T000000Z',
+      'the archive contains no usable base backup with ID 20200101T000000Z',
     );
     expect(readdirSync(made.volume)).to.not.include('pgdata');
     await restored('pg5', { latest: true });
     await made.die();
   });
 
-  it('names what is wrong with the volume', async () => {
+  it('reports problems with the source volume', async () => {
     const empty = join(root, 'empty');
     mkdirSync(empty);
     const broken = spoilt('broken', (folder) => {
@@ -270,12 +270,12 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
       truncateSync(join(folder, 'backups', SECOND, 'data/base.tar.gz'), 100_000);
     });
     const sentences = [
-      [empty, /there is no archive in it\. Where a node has no volume of that name/],
+      [empty, /the volume contains no archive\. Docker creates an empty volume/],
       [
         broken,
-        /no base backup that can be used; 20261121T020000Z cannot be used: backup.json is missing/,
+        /no usable base backup; backup 20261121T020000Z is unusable: backup.json is missing/,
       ],
-      [truncated, /unpacking backup 20261121T020000Z/],
+      [truncated, /could not unpack backup 20261121T020000Z/],
     ] as const;
     for (const [index, [directory, words]] of sentences.entries()) {
       const made = await copy(`pg${index + 6}`, directory);
@@ -284,9 +284,9 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     }
   });
 
-  it('begins anew whenever it was killed', async () => {
+  it('restarts the restore after being killed at any stage', async () => {
     const made = await copy('pg9');
-    for (const words of ['unpacking', 'comparing', 'replaying']) {
+    for (const words of ['unpacking', 'verifying', 'replaying']) {
       copies.forget('pg9');
       copies.assign('pg9', restoring({ time: last.at }));
       await copies.until('pg9', ({ busy }) => busy?.startsWith(words) === true);
@@ -309,14 +309,14 @@ describeInTurn(4, 'a new cluster from the archive of another one', function () {
     return await made.sql('select array_agg(n order by n) from moments');
   };
 
-  it('has what was committed just before the other server was stopped', async () => {
+  it('includes commits made just before the source server was stopped', async () => {
     await source.sql('create table moments as select 7 as n');
     source.signal('SIGTERM');
     expect(await source.ended()).to.equal(0);
     expect(await momentsIn('pg10')).to.equal('{7}');
   });
 
-  it('has what was committed a moment before the other server and its data were lost', async () => {
+  it('includes commits made just before the source server and its data were lost', async () => {
     await source.start();
     await orders.until('pg1', isPrimary);
     await source.sql('insert into moments values (8)');
@@ -343,7 +343,7 @@ interface SeenFile {
   readonly mtimeMs: number;
 }
 
-/** Without the segment in use, which its own server goes on copying. */
+/** Lists the archive's files except the open segment, which the source server keeps updating. */
 function filesIn(directory: string): readonly SeenFile[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((path) => !path.includes('/open'))
@@ -354,7 +354,7 @@ function filesIn(directory: string): readonly SeenFile[] {
     });
 }
 
-/** The part of a segment's name that says where it is, for segments of 16 MB. */
+/** Returns the position part of a segment name, assuming 16 MB segments. */
 function segmentOf(lsn: string): string {
   const [high = '', low = ''] = lsn.split('/');
   const segment = Math.floor(parseInt(low, 16) / 16 ** 6).toString(16);

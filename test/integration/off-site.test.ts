@@ -1,6 +1,6 @@
 /**
- * The copy off site, with real PostgreSQL: every node is lost, and the data comes back from the bucket and the
- * key alone.
+ * Verifies with real PostgreSQL that the bucket and the encryption key are enough to restore the
+ * data after all nodes are lost.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -39,7 +39,7 @@ const TIME = `select to_char(now() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.
 const isFilled = ({ volume }: Report): boolean => volume.kind === 'tagged';
 const isCopied = ({ remote }: Report): boolean => remote?.waiting === 0 && remote.behindMs === null;
 
-describeInTurn(2, 'a copy off site', function () {
+describeInTurn(2, 'an off-site copy', function () {
   const binDirectory = findBinDirectory();
   const key = `encryption-key = ${randomBytes(32).toString('base64')}\n`;
   const leaders: FakeLeader[] = [];
@@ -169,7 +169,7 @@ describeInTurn(2, 'a copy off site', function () {
     return report.rehearsal?.outcome ?? null;
   };
 
-  it('has everything, encrypted, and says so', async () => {
+  it('is uploaded completely and reported as complete', async () => {
     const { report } = await orders.until(
       'pg1',
       (each) => isCopied(each) && each.remote?.backups === 1,
@@ -179,7 +179,7 @@ describeInTurn(2, 'a copy off site', function () {
     expect(await backupsThere()).to.deep.equal([FIRST]);
   });
 
-  it('goes on when the store does, and keeps what the rules want', async () => {
+  it('resumes after a store outage and applies the retention policy', async () => {
     const keep = 1;
     await takeBackup(SECOND, settingsOf(place(), keep));
     await orders.until('pg1', ({ backups }) => backups.every(({ id }) => id === SECOND));
@@ -188,7 +188,7 @@ describeInTurn(2, 'a copy off site', function () {
     await run({ settings: nowhere });
     const { report } = await orders.until('pg1', ({ remote }) => remote?.problem != null);
     expect(report.remote?.problem).to.deep.include({ reason: 'RemoteUnreachable' });
-    // Its own archive would do, and proves nothing.
+    // The drill must fail rather than fall back to the local archive.
     const failed = await tested('r0', { settings: nowhere });
     expect(failed?.problem?.reason).to.equal('RemoteUnreachable');
     await source.sql('insert into numbers values (3)');
@@ -203,8 +203,8 @@ describeInTurn(2, 'a copy off site', function () {
     });
   });
 
-  it('is what a restore test from off site restores', async () => {
-    // In the database of the cluster; nothing but WAL has it.
+  it('is the source for an off-site restore drill', async () => {
+    // Create a table in the cluster's database that is in the WAL but not in any backup.
     await source.sql('create table late as select 7 as n', { database: 'app' });
     await archived();
     const segment = await source.sql('select last_archived_wal from pg_stat_archiver');
@@ -219,7 +219,7 @@ describeInTurn(2, 'a copy off site', function () {
     expect(readdirSync(join(source.home, 'archive/scratch'))).to.deep.equal([]);
   });
 
-  it('brings the data back when every node is lost, with the segment that was in use', async () => {
+  it('restores the data, including the open segment, after all nodes are lost', async () => {
     await restorable('first');
     await source.sql('insert into numbers values (5)');
     // A new uid makes the server compare the stored WAL with its own before it continues.
@@ -230,13 +230,13 @@ describeInTurn(2, 'a copy off site', function () {
     expect(await restored('then', { kind: 'time', time: between })).to.equal('{1,2,3}');
   });
 
-  it('cannot be read without its key, and says which one is missing', async () => {
+  it('cannot be read without its key, and the error identifies that key', async () => {
     const another = `${BUCKET_KEYS}encryption-key = ${randomBytes(32).toString('hex')}`;
     const { leader } = await begin('thief', another);
     leader.assign('pg1', restoring({ kind: 'latest' }));
     const { report } = await leader.until('pg1', ({ problem }) => problem !== null);
     expect(report.problem?.message).to.match(
-      /encrypted with the key [0-9a-f]{16}, which the secret/,
+      /encrypted with the key [0-9a-f]{16}, which is missing from/,
     );
   });
 });

@@ -1,8 +1,6 @@
 /**
- * A standby that was away until its slot and the WAL it needs were given up. On the first timeline,
- * where a cluster stays that has never changed its primary, nothing but a clone brings it back.
- * PostgreSQL 16 and later say the timeline in a wider type than those before: it was taken for
- * another one, and the standby stayed away for good.
+ * A standby whose slot and WAL were removed must be recloned. Regression: PostgreSQL 16 widened the
+ * timeline column, so timeline 1 was not recognized and the standby never recovered.
  */
 import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -10,7 +8,7 @@ import { ServersOfACluster } from './support/servers-of-a-cluster';
 import { settingsWith } from './support/told';
 import { describeInTurn } from '../support/turns';
 
-/** WAL is removed early. */
+/** These settings make PostgreSQL remove WAL early. */
 const SETTINGS = settingsWith({
   parameters: {
     shared_buffers: '32MB',
@@ -21,7 +19,7 @@ const SETTINGS = settingsWith({
   },
 });
 
-describeInTurn(3, 'a standby that was away for too long', function () {
+describeInTurn(3, 'a standby that was offline for too long', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();
@@ -35,7 +33,7 @@ describeInTurn(3, 'a standby that was away for too long', function () {
 
   after(async () => await servers?.end());
 
-  it('is cloned again by itself on the first timeline, and has all rows', async () => {
+  it('is recloned automatically on timeline 1 and has all rows', async () => {
     servers = await ServersOfACluster.create(binDirectory ?? '', ['pg1', 'pg2'], SETTINGS);
     const [primary, standby] = [servers.at('pg1'), servers.at('pg2')];
     await servers.write(10);

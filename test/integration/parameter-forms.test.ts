@@ -1,4 +1,6 @@
-/** What is refused in a file is what PostgreSQL itself would refuse: every parameter, many values. */
+/**
+ * Compares pgswarm's parameter validation with PostgreSQL's, for every parameter and many values.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -33,11 +35,11 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   bool: ['on', 'OFF', 'o', 'of', 't', 'fa', 'y', 'No', '1', '0', '2', 'maybe', '', 'truer'],
   enum: ['on', 'true', '0', 'debug', 'archive', 'nothing like it', ''],
 };
-/** Of a value as such; what a running server alone can judge comes with a detail. */
+/** Matches errors about the value itself. Errors that depend on server state include a DETAIL. */
 const REFUSED =
   /^invalid value for parameter|outside the valid range|requires a (Boolean|numeric) value/;
 
-describe('values of parameters', () => {
+describe('parameter values', () => {
   const binDirectory = findBinDirectory();
   const forms = JSON.parse(readFileSync(FILE, 'utf8')) as ParameterForms;
   let server: BareServer;
@@ -58,7 +60,7 @@ describe('values of parameters', () => {
     server.remove();
   });
 
-  /** Whether it takes the value; null when it is not the value that it objects to. */
+  /** Returns whether PostgreSQL accepts the value, or null if it fails for a different reason. */
   async function takes(name: string, value: string): Promise<boolean | null> {
     try {
       await client.query(`alter system set ${escapeIdentifier(name)} = ${escapeLiteral(value)}`);
@@ -69,7 +71,7 @@ describe('values of parameters', () => {
     }
   }
 
-  it('are judged as PostgreSQL does', async () => {
+  it('are validated in the same way as by PostgreSQL', async () => {
     const differences: string[] = [];
     let count = 0;
     for (const [name, all] of Object.entries(forms)) {
@@ -81,7 +83,7 @@ describe('values of parameters', () => {
         count += 1;
         if (isTaken !== null && isTaken !== isFine) {
           differences.push(
-            `${name} = ${JSON.stringify(value)}: PostgreSQL ${isTaken ? 'takes' : 'refuses'} it`,
+            `${name} = ${JSON.stringify(value)}: PostgreSQL ${isTaken ? 'accepts' : 'rejects'} the value`,
           );
         }
       }

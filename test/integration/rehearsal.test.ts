@@ -1,4 +1,4 @@
-/** Restores on copies by an instance manager with PostgreSQL, told what to do by a fake leader. */
+/** Tests restore drills and previews on an instance manager controlled by a fake leader. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -35,7 +35,7 @@ const PLAIN = ['-X', '-A', '-t', '-q', '-v', 'ON_ERROR_STOP=1', '-c'];
 const NOW = `select to_char(now() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
 const NUMBERS = "select string_agg(n::text, ' ' order by n) from numbers";
 
-describeInTurn(2, 'a restore on a copy', function () {
+describeInTurn(2, 'a scratch restore', function () {
   const binDirectory = findBinDirectory() ?? '';
   let root: string;
   let leader: FakeLeader;
@@ -43,7 +43,7 @@ describeInTurn(2, 'a restore on a copy', function () {
   let previewPort: number;
   let orders = 0;
   const cleanUp: (() => void | Promise<void>)[] = [];
-  /** When 1, 2 and 3 were in the table, and not yet 4. */
+  /** A time at which the table contained 1, 2 and 3, but not 4. */
   let beforeFour = '';
 
   before(async function () {
@@ -72,7 +72,7 @@ describeInTurn(2, 'a restore on a copy', function () {
 
   const sql = (text: string): string => psql(pg1.port, [...PLAIN, text]);
 
-  /** As the owner of the database, over the network. */
+  /** Runs psql over TCP as the database owner. */
   const psql = (port: number, options: readonly string[]): string =>
     execFileSync(join(binDirectory, 'psql'), ['-h', '127.0.0.1', '-p', String(port), ...options], {
       encoding: 'utf8',
@@ -99,7 +99,7 @@ describeInTurn(2, 'a restore on a copy', function () {
     await leader.until('pg1', ({ archive }) => (archive?.last?.file ?? '') >= segment);
   }
 
-  /** The owner's role and database are made a moment after the server has become primary. */
+  /** Waits for the owner role and database, which are created shortly after the primary starts. */
   async function untilOwned(): Promise<void> {
     const count = "select count(*) from pg_database where datname = 'app'";
     while ((await pg1.sql(count)) === '0') {
@@ -145,7 +145,7 @@ describeInTurn(2, 'a restore on a copy', function () {
     return left.length + sockets.length + processesIn(dataDirectory()).length === 0;
   }
 
-  it('as a drill shows that the data can be had back, and how long that takes', async () => {
+  it('runs a drill that verifies the data and measures the restore time', async () => {
     const drill = order({ query: 'select count(*) = 4 from numbers' });
     await begin(drill);
     const { outcome, words } = await come(drill, 'ended');
@@ -153,36 +153,37 @@ describeInTurn(2, 'a restore on a copy', function () {
     const { unpackMs, recoverMs, checkMs } = outcome!.durations;
     expect(Math.min(unpackMs, recoverMs, checkMs)).to.be.above(0);
     expect(words).to.match(
-      /^done in \d+s of backup b1, up to 0\/\w+, the last transaction being of/,
+      /^completed in \d+s from backup b1, up to LSN 0\/\w+, last transaction at/,
     );
     console.log(`      ${words}`);
     expect(isNothingLeft()).to.equal(true);
     expect(sql(NUMBERS)).to.equal('1 2 3 4');
   });
 
-  it('as a drill fails when the query of the spec is not true', async () => {
+  it("fails a drill if the spec's query does not return true", async () => {
     const drill = order({ query: 'select count(*) = 5 from numbers' });
     await begin(drill);
     const { problem } = (await come(drill, 'ended')).outcome!;
     expect(problem).to.deep.equal({
       reason: 'CheckFailed',
-      message: 'the query of the spec: no, it says "f", expected is "t"',
+      message:
+        'the validation query in the cluster file failed: the query returned "f", expected "t"',
     });
     expect(isNothingLeft()).to.equal(true);
   });
 
-  it('says at once what cannot be reached, and what can', async () => {
+  it('rejects an unreachable target immediately and reports the recovery window', async () => {
     const early = preview({ time: '2020-01-01T00:00:00Z' });
     await begin(early);
     const { problem } = (await come(early, 'ended')).outcome!;
     expect(problem?.reason).to.equal('TargetUnreachable');
     expect(problem?.message).to.match(
-      /is before the first usable backup\. On timeline 1 the earliest/,
+      /is before the end of the oldest usable backup\. The recovery window on timeline 1 starts at/,
     );
     expect(existsSync(dataDirectory())).to.equal(false);
   });
 
-  it('as a preview can be looked at, and leaves the server alone', async () => {
+  it('provides a read-only preview without affecting the server', async () => {
     const wanted = preview({ time: beforeFour });
     await begin(wanted);
     const { words } = await come(wanted, 'ready');
@@ -192,11 +193,11 @@ describeInTurn(2, 'a restore on a copy', function () {
     expect(() => psql(previewPort, ['-U', 'postgres', ...PLAIN, NUMBERS])).to.throw(/pg_hba.conf/);
     expect(sql(NUMBERS)).to.equal('1 2 3 4');
     leader.assign('pg1', PRIMARY);
-    expect((await come(wanted, 'given up')).words).to.equal('it is not wanted any more');
+    expect((await come(wanted, 'given up')).words).to.equal('the request was cancelled');
     await until(isNothingLeft);
   });
 
-  it('as a preview shows what was written a moment ago, in the segment in use', async () => {
+  it('includes recent commits from the open segment in a preview', async () => {
     sql('insert into numbers values (5)');
     const beforeSix = sql(NOW);
     sql('insert into numbers values (6)');
@@ -212,7 +213,7 @@ describeInTurn(2, 'a restore on a copy', function () {
     { step: 'unpacked', isReached: () => existsSync(`${dataDirectory()}.part`) },
     { step: 'recovered', isReached: () => existsSync(join(dataDirectory(), 'postmaster.pid')) },
   ]) {
-    it(`begins anew when the manager is killed while it is ${step}`, async () => {
+    it(`restarts if the instance manager is killed while the backup is being ${step}`, async () => {
       const drill = order();
       leader.assign('pg1', PRIMARY, { rehearsal: drill });
       await until(isReached);
@@ -230,7 +231,7 @@ describeInTurn(2, 'a restore on a copy', function () {
     });
   }
 
-  it('as a drill brings a snapshot back, too', async () => {
+  it('runs a drill from a snapshot', async () => {
     const snapshot = { ...BACKUP, id: 'b2', method: 'snapshot', format: 'plain' } as const;
     leader.assign('pg1', PRIMARY, { backup: snapshot });
     await leader.until('pg1', ({ backup }) => backup?.id === 'b2' && backup.state === 'done');
@@ -241,12 +242,12 @@ describeInTurn(2, 'a restore on a copy', function () {
     expect(isNothingLeft()).to.equal(true);
   });
 
-  it('ends at once when the server is to be stopped', async () => {
+  it('is cancelled immediately when the server must stop', async () => {
     const wanted = preview({ immediate: true });
     await begin(wanted);
     await come(wanted, 'ready');
     leader.assign('pg1', { kind: 'stop', because: 'test' }, { rehearsal: wanted });
-    expect((await come(wanted, 'given up')).words).to.equal('the server is to be stopped');
+    expect((await come(wanted, 'given up')).words).to.equal('the server is being stopped');
     await leader.until('pg1', ({ postgres }) => postgres.state === 'stopped');
     await until(isNothingLeft);
   });

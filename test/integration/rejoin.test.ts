@@ -1,7 +1,7 @@
 /**
- * How an old primary comes back: real instance managers with real PostgreSQL, told by a fake leader
- * what to be. In every case it comes back by itself, with the primary's data, by the cheapest way
- * that is right; and what would be lost on the way is kept and counted.
+ * Tests how an old primary rejoins, using real instance managers and a fake leader. It must rejoin
+ * automatically by the cheapest correct method and end up with the primary's data. Diverged WAL
+ * must be saved and its transactions counted.
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -31,7 +31,7 @@ import { settingsWith } from './support/told';
 import { itInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
-/** What autovacuum commits would count as lost transactions, too. WAL is removed early. */
+/** Autovacuum is off because its commits would count as lost transactions. WAL is removed early. */
 const SETTINGS = settingsWith({
   parameters: {
     shared_buffers: '32MB',
@@ -45,15 +45,15 @@ const SETTINGS = settingsWith({
 });
 const NAMES = ['pg1', 'pg2', 'pg3'] as const;
 const MEGABYTE = 1024 * 1024;
-/** The machine may have other things to do; the figures are printed, not judged. */
+/** The timeout allows for a busy machine. Timings are printed but not asserted. */
 const PATIENCE_MS = 100_000;
 
-/** What belongs to the way back; the rest is upkeep. */
+/** The actions that are part of rejoining, as opposed to routine maintenance. */
 const WAY: readonly string[] = ['stop', 'compare', 'start-standby', 'rewind', 'reclone'];
 
 type Name = (typeof NAMES)[number];
 
-describe('the way back of an old primary', function () {
+describe('a rejoining server', function () {
   this.timeout(600_000);
 
   const binDirectory = findBinDirectory();
@@ -64,7 +64,7 @@ describe('the way back of an old primary', function () {
   let servers: Readonly<Record<Name, InstanceProcess>>;
   let systemIdentifier = '';
   let primary: Name = 'pg1';
-  /** Of the last scenario: reports before it are another story. */
+  /** The start of the current scenario. Earlier reports are ignored. */
   let beganAtMs = 0;
 
   before(async function () {
@@ -98,25 +98,25 @@ describe('the way back of an old primary', function () {
     beganAtMs = performance.now();
   });
 
-  it('starts as it is after a clean switchover', async () => {
+  it('starts without a rewind after a clean switchover', async () => {
     for (let round = 1; round <= 3; round += 1) {
       const [old, next] = [primary, other(primary)];
       await leader.stopFor(next, old, PATIENCE_MS);
       await promote(next);
-      await comesBack(old, 'start as is, stopped in order');
+      await comesBack(old, 'no rewind, clean shutdown');
       expect(actionsOf(old)).to.deep.equal(['stop', 'compare', 'start-standby']);
       beganAtMs = performance.now();
     }
   });
 
-  it('starts as it is after a crash with which nothing was lost', async () => {
+  it('starts without a rewind after a crash that lost no data', async () => {
     for (let round = 1; round <= 3; round += 1) {
       const [old, next] = [primary, other(primary)];
       await write(old, 5);
       await untilReplayed(next, old);
       await crash(old);
       await promote(next);
-      await comesBack(old, 'start as is, crashed');
+      await comesBack(old, 'no rewind, crashed');
       expect(leader.last(old)?.losslessTerm).to.equal(termOf(old));
       expect(divergenceOf(old)).to.equal(null);
       expect(actionsOf(old)).to.deep.equal(['compare', 'start-standby']);
@@ -124,7 +124,7 @@ describe('the way back of an old primary', function () {
     }
   });
 
-  it('is rewound after a crash with losses, which are kept and counted', async () => {
+  it('is rewound after a crash with data loss, and the lost transactions are saved and counted', async () => {
     for (const transactions of [17, 1]) {
       const old = await crashWithLosses(transactions);
       await comesBack(old, 'rewind, crashed');
@@ -135,14 +135,14 @@ describe('the way back of an old primary', function () {
       expect(leader.last(old)?.losslessTerm).to.equal(undefined);
       expect(await commitsIn(old, divergence)).to.equal(transactions);
       expect(busyWordsOf(old).join('\n')).to.match(
-        /^rewinding to pg[123]: its WAL goes on beyond/m,
+        /^rewinding to follow pg[123]: the local WAL extends past/m,
       );
       expect(readFileSync(join(dataOf(old), 'postgresql.auto.conf'), 'utf8')).to.equal('');
       beganAtMs = performance.now();
     }
   });
 
-  it('reports what was lost after a restart of the instance manager, too', async () => {
+  it('still reports the data loss after the instance manager restarts', async () => {
     const name = other(primary);
     const before = leader.last(name)?.divergence;
     expect(before?.transactions).to.equal(1);
@@ -151,19 +151,19 @@ describe('the way back of an old primary', function () {
     expect(leader.last(name)?.divergence).to.deep.equal(before);
   });
 
-  it('is rewound without a loss when it only stopped beyond the fork', async () => {
+  it('is rewound without data loss if only its shutdown came after the divergence point', async () => {
     const [old, next] = [primary, other(primary)];
     const known = leader.last(old)?.divergence ?? null;
     await cutOff(next);
     await stop(old);
     await promote(next);
-    await comesBack(old, 'rewind, stopped in order');
+    await comesBack(old, 'rewind, clean shutdown');
     expect(actionsOf(old)).to.include('rewind');
     expect(leader.last(old)?.divergence ?? null).to.deep.equal(known);
     expect(leader.last(old)?.losslessTerm).to.equal(termOf(old));
   });
 
-  it('another standby that had received more is rewound, too', async () => {
+  it('is rewound if it is a standby that received more WAL than the new primary', async () => {
     await join3();
     const [old, next] = [primary, other(primary)];
     await cutOff(next);
@@ -181,7 +181,7 @@ describe('the way back of an old primary', function () {
     await sameRows('pg3');
   });
 
-  it('and so is one that stopped with more in its data files, which cannot even be started', async () => {
+  it('is rewound if it is a stopped standby whose data files are too far ahead to start', async () => {
     const [old, next] = [primary, other(primary)];
     await cutOff(next);
     await write(old, 4);
@@ -189,7 +189,8 @@ describe('the way back of an old primary', function () {
     await stop('pg3');
     await crash(old);
     await promote(next, [old, 'pg3']);
-    // As from an archive: only with it PostgreSQL sees at its start that it cannot go there.
+    // Supply the history file as an archive would, so that PostgreSQL detects the divergence at
+    // startup.
     const history =
       (await servers[next].sql('select pg_walfile_name(pg_current_wal_lsn())')).slice(0, 8) +
       '.history';
@@ -206,70 +207,74 @@ describe('the way back of an old primary', function () {
     await sameRows('pg3');
   });
 
-  itInTurn(5, 'comes back when what it was rewound to is replaced before it is whole', async () => {
-    const [old, next] = [primary, other(primary)];
-    await cutOff(next);
-    await cutOff('pg3');
-    await write(old, 2);
-    await crash(old);
-    // Without a slot for the old one: it is rewound, and gets nothing of what is written meanwhile.
-    await promote(next, ['pg3']);
-    assignStandby('pg3');
-    await streams('pg3');
-    await cutOff('pg3');
-    assignStandby(old);
-    await until(old, ({ busy }) => /rewind/.test(busy ?? ''));
-    while (/rewind/.test(leader.last(old)?.busy ?? '')) await fill(next, 20);
-    await until(old, ({ postgres }) => postgres.state === 'starting');
-    await crash(next);
+  itInTurn(
+    5,
+    'recovers if its rewind source is replaced before it becomes consistent',
+    async () => {
+      const [old, next] = [primary, other(primary)];
+      await cutOff(next);
+      await cutOff('pg3');
+      await write(old, 2);
+      await crash(old);
+      // The old primary gets no slot, so it cannot receive the WAL written during its rewind.
+      await promote(next, ['pg3']);
+      assignStandby('pg3');
+      await streams('pg3');
+      await cutOff('pg3');
+      assignStandby(old);
+      await until(old, ({ busy }) => /rewind/.test(busy ?? ''));
+      while (/rewind/.test(leader.last(old)?.busy ?? '')) await fill(next, 20);
+      await until(old, ({ postgres }) => postgres.state === 'starting');
+      await crash(next);
 
-    await promote('pg3', [old, next]);
-    await comesBack(old, 'after a rewind to a server that was lost');
-    expect(actionsOf(old).filter((action) => action === 'rewind')).to.have.length(2);
-    await comesBack(next, null);
-    // If it had to be recloned, promoting it now would leave the old copy behind for later tests.
-    await eventually(() => !existsSync(join(servers[next].volume, 'pgdata.old')));
-    await stop('pg3');
-    await promote(next, [old, 'pg3']);
-    for (const name of [old, 'pg3'] as const) await comesBack(name, null);
-  });
+      await promote('pg3', [old, next]);
+      await comesBack(old, 'after a rewind to a server that was lost');
+      expect(actionsOf(old).filter((action) => action === 'rewind')).to.have.length(2);
+      await comesBack(next, null);
+      // If it had to be recloned, promoting it now would leave the old copy behind for later tests.
+      await eventually(() => !existsSync(join(servers[next].volume, 'pgdata.old')));
+      await stop('pg3');
+      await promote(next, [old, 'pg3']);
+      for (const name of [old, 'pg3'] as const) await comesBack(name, null);
+    },
+  );
 
-  it('a standby whose slot and WAL are lost is cloned again', async () => {
+  it('is recloned if its slot and WAL are lost', async () => {
     const name = 'pg3';
     await servers[name].die();
     await outrun(primary);
     await servers[name].start();
     const atMs = performance.now();
     const { report } = await until(name, ({ busy }) => /^cloning from/.test(busy ?? ''));
-    expect(report.busy).to.match(/does not have the WAL segment [0-9A-F]{24} any more/);
-    await settled(name, 'clone again, from its start on', atMs);
+    expect(report.busy).to.match(/has already removed WAL segment [0-9A-F]{24}/);
+    await settled(name, 'reclone, measured from startup', atMs);
     await sameRows(name);
     leader.assign(name, { kind: 'stop', because: 'test' });
     leader.assign(primary, primaryTask([other(primary)]));
   });
 
-  it('is cloned again when pg_rewind lacks WAL; its copy goes when the new one streams', async () => {
+  it('is recloned if pg_rewind lacks WAL, and removes the old data once it is streaming', async () => {
     const old = await crashWithLosses(3, { inOrder: true, withoutOlderWal: true });
     const { report } = await until(old, ({ busy }) => /^cloning from/.test(busy ?? ''));
-    expect(report.busy).to.match(/goes on beyond .*; pg_rewind to pg\d .*/);
+    expect(report.busy).to.match(/extends past .*; could not run pg_rewind against pg\d .*/);
     expect(existsSync(join(dataOf(old), 'PG_VERSION'))).to.equal(true);
-    await comesBack(old, 'clone again, after a rewind that failed');
+    await comesBack(old, 'reclone after a failed rewind');
     expectLoss(old, divergenceOf(old), 3);
     await eventually(() => !existsSync(join(servers[old].volume, 'pgdata.old')));
     expect(volumeOf(old)).not.to.include('rewinding');
   });
 
-  it('is cloned again when a rewind was cut short, without ever being started', async () => {
+  it('is recloned after an interrupted rewind, without starting on the old data', async () => {
     const old = await crashWithLosses(2);
     await servers[old].die();
     servers[old].place('rewinding', 'test\n');
     await servers[old].start();
-    await comesBack(old, 'clone again, after a rewind that was cut short');
+    await comesBack(old, 'reclone after an interrupted rewind');
     expect(actionsOf(old)).to.deep.equal(['reclone', 'start-standby']);
     await eventually(() => !existsSync(join(servers[old].volume, 'pgdata.old')));
   });
 
-  itInTurn(1, 'comes back when it is killed at any moment of a rewind', async () => {
+  itInTurn(1, 'recovers after being killed at any stage of a rewind', async () => {
     await fill(primary, 60);
     for (const moment of [
       (name: Name) => existsSync(join(servers[name].volume, 'diverged/unfinished')),
@@ -286,7 +291,7 @@ describe('the way back of an old primary', function () {
     }
   });
 
-  itInTurn(3, 'comes back when it is killed at any moment of a re-clone', async () => {
+  itInTurn(3, 'recovers after being killed at any stage of a reclone', async () => {
     for (const name of ['pgdata.new/base', 'pgdata.new/pg_wal/archive_status', 'pgdata.old']) {
       const old = await crashWithLosses(2);
       await servers[old].die();
@@ -300,7 +305,7 @@ describe('the way back of an old primary', function () {
     }
   });
 
-  it('finishes a swap that was cut short', async () => {
+  it('completes an interrupted data directory swap', async () => {
     const name = other(primary);
     for (const old of ['pgdata', 'pgdata.old']) {
       await servers[name].die();
@@ -315,7 +320,7 @@ describe('the way back of an old primary', function () {
     }
   });
 
-  it('changes nothing while there is no room, says how much is missing, and goes on with it', async () => {
+  it('reports insufficient disk space without changing anything, and resumes once space is free', async () => {
     const name = other(primary);
     const free = join(root, 'free');
     servers[name].variables = {
@@ -326,14 +331,18 @@ describe('the way back of an old primary', function () {
     await streams(name);
     await promoteCleanly(name);
     const old = await crashWithLosses(3, {
-      // Earlier it would be refused to write.
+      // Reducing the free space any earlier would block the writes.
       beforeCrash: () => writeFileSync(free, String(10 * MEGABYTE)),
     });
     expect(old).to.equal(name);
-    await refuses(old, 'NoRoomToKeepWal', /10 MB are free/);
+    await refuses(old, 'NoRoomToKeepWal', /10 MB free/);
     expect(volumeOf(old)).not.to.include.members(['pgdata.new', 'rewinding']);
     writeFileSync(free, String(90 * MEGABYTE));
-    await refuses(old, 'NoRoomToRewind', /rewinding to pg\d needs about \d+ MB .* 90 MB are free/);
+    await refuses(
+      old,
+      'NoRoomToRewind',
+      /could not rewind to follow pg\d: .*about \d+ MB required, 90 MB free/,
+    );
     await servers[old].die();
     servers[old].place('rewinding', 'test\n');
     await servers[old].start();
@@ -344,7 +353,7 @@ describe('the way back of an old primary', function () {
     expectLoss(old, divergenceOf(old), 3);
   });
 
-  it('breaks off a re-clone when its upstream is replaced', async () => {
+  it('cancels a reclone when its upstream changes', async () => {
     const old = await crashWithLosses(2);
     await servers[old].die();
     servers[old].place('rewinding', 'test\n');
@@ -355,10 +364,10 @@ describe('the way back of an old primary', function () {
     await until(old, ({ busy }) => /^cloning from pg9/.test(busy ?? ''));
     assignStandby(old);
     await comesBack(old, null);
-    expect(servers[old].log).to.include('Action broken off');
+    expect(servers[old].log).to.include('Action aborted');
   });
 
-  it('is cloned again when that is asked for, once, whatever it has', async () => {
+  it('is recloned exactly once on request, regardless of its state', async () => {
     const name = other(primary);
     const left = join(dataOf(name), 'left-behind');
     writeFileSync(left, 'test\n');
@@ -376,7 +385,7 @@ describe('the way back of an old primary', function () {
     assignStandby(name);
   });
 
-  it('says that its control data is damaged, starts nothing, and is cloned again when asked', async () => {
+  it('reports a corrupt control file without starting, and is recloned on request', async () => {
     const name = other(primary);
     await servers[name].die();
     truncateSync(join(dataOf(name), 'global/pg_control'));
@@ -437,7 +446,7 @@ describe('the way back of an old primary', function () {
     primary = name;
     leader.assign(name, primaryTask(standbys));
     await until(name, isPrimary);
-    // Before 16 pg_rewind waits for a promoted source's first checkpoint, which takes its time.
+    // Before PostgreSQL 16, pg_rewind needs the promoted source's first checkpoint, which is slow.
     if (/\/15\//.test(binDirectory ?? '')) await servers[name].sql('checkpoint');
   }
 
@@ -457,7 +466,7 @@ describe('the way back of an old primary', function () {
     );
   }
 
-  /** Its PostgreSQL is killed and, as after a failover, not started again. */
+  /** Kills PostgreSQL and leaves it stopped, as after a failover. */
   async function crash(name: Name): Promise<void> {
     leader.assign(name, { kind: 'wait', because: 'test' });
     await until(name, ({ obeys }) => obeys?.task === 'wait');
@@ -472,7 +481,7 @@ describe('the way back of an old primary', function () {
     await until(name, ({ bootId }) => bootId !== bootBefore);
   }
 
-  /** The standby's upstream is a port at which nobody listens: it receives nothing any more. */
+  /** Points the standby at a closed port, so that it stops receiving WAL. */
   async function cutOff(name: Name): Promise<void> {
     const task = standbyTask(name);
     leader.assign(name, { ...task, upstream: { ...task.upstream, port: 1 } });
@@ -480,7 +489,7 @@ describe('the way back of an old primary', function () {
     await eventually(async () => (await servers[primary].sql(senders)) === '0');
   }
 
-  /** Transactions that are acknowledged one by one. */
+  /** Commits the given number of separate transactions. */
   async function write(name: Name, transactions: number): Promise<void> {
     await servers[name].sql(
       `do $$ begin for i in 1..${transactions} loop ` +
@@ -495,7 +504,7 @@ describe('the way back of an old primary', function () {
     );
   }
 
-  /** The primary acknowledges transactions that its standby never gets, dies, and is succeeded. */
+  /** Commits unreplicated transactions, crashes the primary and promotes the standby. */
   async function crashWithLosses(
     transactions: number,
     options: {
@@ -528,7 +537,7 @@ describe('the way back of an old primary', function () {
     for (const each of segments) if (each < current) rmSync(join(wal, each));
   }
 
-  /** So much WAL that the slots of those who are away are given up. */
+  /** Writes enough WAL to invalidate the slots of offline standbys. */
   async function outrun(name: Name): Promise<void> {
     for (let round = 1; round <= 8; round += 1) {
       await servers[name].sql('create table if not exists ballast (t text)');
@@ -559,7 +568,7 @@ describe('the way back of an old primary', function () {
     return await until(name, isStreaming);
   }
 
-  /** It streams, has the primary's rows, and nothing is left of the way back. */
+  /** Asserts that the server finishes rejoining, is streaming and has the primary's rows. */
   async function comesBack(name: Name, figure: string | null): Promise<void> {
     const atMs = performance.now();
     assignStandby(name);
@@ -602,7 +611,7 @@ describe('the way back of an old primary', function () {
     expect(written).to.deep.include(divergence);
   }
 
-  /** What somebody finds who reads the WAL that was kept. */
+  /** Counts the commits in the saved WAL with pg_waldump. */
   async function commitsIn(name: Name, divergence: Divergence | null): Promise<number> {
     if (divergence === null) return 0;
     const folder = join(servers[name].volume, divergence.keptIn);
@@ -642,12 +651,12 @@ describe('the way back of an old primary', function () {
     return (reportsOf(name).at(-1)?.obeys?.term ?? 0) - 1;
   }
 
-  /** Actions that were begun since the scenario began; the log is written with the time of day. */
+  /** Returns the actions started in this scenario. The log uses wall-clock timestamps. */
   function actionsOf(name: Name): readonly string[] {
     const since = Date.now() - (performance.now() - beganAtMs);
     return servers[name].log
       .split('\n')
-      .filter((line) => line.includes('Action begins'))
+      .filter((line) => line.includes('Action started'))
       .map((line) => JSON.parse(line) as { action: string; timestamp: string })
       .filter(({ timestamp }) => Date.parse(timestamp) >= since)
       .map(({ action }) => action)
@@ -666,7 +675,7 @@ describe('the way back of an old primary', function () {
 async function eventually(isSo: () => boolean | Promise<boolean>): Promise<void> {
   for (const deadlineMs = performance.now() + PATIENCE_MS; ;) {
     if (await isSo()) return;
-    if (performance.now() > deadlineMs) throw new Error(`did not happen: ${String(isSo)}`);
+    if (performance.now() > deadlineMs) throw new Error(`timed out waiting for: ${String(isSo)}`);
     await sleep(5);
   }
 }

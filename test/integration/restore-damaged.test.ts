@@ -7,7 +7,7 @@ import { findBinDirectory, runAs } from './support/instance-process';
 import { RestoringServer } from './support/restoring-server';
 import { primaryWith } from './support/told';
 
-describeInTurn(2, 'a restore in place with damaged backups', function () {
+describeInTurn(2, 'an in-place restore with damaged backups', function () {
   let server: RestoringServer | undefined;
 
   after(async () => await server?.end());

@@ -1,6 +1,6 @@
 /**
- * A restore in place on one instance manager with real PostgreSQL: write, drop a table, restore to just
- * before, look, go back, restore to another point, accept, and restore again across the timelines.
+ * Tests an in-place restore with real PostgreSQL: drop a table, restore to just before the drop,
+ * undo, restore to a different target, accept, and then restore across timelines.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -21,7 +21,7 @@ const CLUSTER = 'orders';
 const SETTINGS = settingsWith();
 const ISOLATED = { settings: { ...SETTINGS, isIsolated: true } } as const;
 
-describeInTurn(2, 'a restore in place with PostgreSQL', function () {
+describeInTurn(2, 'an in-place restore with PostgreSQL', function () {
   const binDirectory = findBinDirectory();
   const identity = runAs();
   let root: string | undefined;
@@ -35,7 +35,7 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     return { id: `r${orders}`, target, backup: null, by: 'ann', at: now() } as RestoreWish;
   };
   const now = (): string => new Date().toISOString();
-  /** What the primary says of a point; nothing is touched by that. */
+  /** Asks the primary whether a recovery target is reachable, without changing any data. */
   const ask = async (order: RestoreWish) => {
     leader.assign('pg1', primaryWith(), { prospect: order });
     const { report } = await leader.until('pg1', ({ prospect }) => prospect?.id === order.id);
@@ -63,7 +63,7 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     await pg1.sql("select string_agg(what, ' ' order by n) from history");
   const write = async (what: string): Promise<string> => {
     await pg1.sql(`insert into history (what) values ('${what}')`);
-    // PostgreSQL counts microseconds: the next row is later than this.
+    // Use microsecond precision, so that the next row is committed after this timestamp.
     return await pg1.sql(
       `select to_char(clock_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.USZ')`,
     );
@@ -103,13 +103,13 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     if (process.env['KEEP'] === undefined) rmSync(root, { recursive: true });
   });
 
-  it('is refused before there is a backup, and nothing is touched', async () => {
+  it('is rejected without side effects if there is no backup', async () => {
     const prospect = await ask(orderTo({ kind: 'latest' }));
     expect(prospect.isPossible, prospect.words).to.equal(false);
     expect(leader.last('pg1')?.postgres.state).to.equal('primary');
   });
 
-  it('is possible to a moment ago: what is in the present segment is archived first', async () => {
+  it('can reach a very recent target by archiving the open segment first', async () => {
     const order = { id: '20260101T000000Z', method: 'base', format: 'tar', compression: 'gzip' };
     const backup = { ...order, parent: null, bytesPerSecondMax: null, because: 'test', spec: null };
     leader.assign('pg1', primaryWith(), { backup: backup as never });
@@ -124,13 +124,13 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     await pg1.sql('drop table history');
     const prospect = await ask(orderTo(time(beforeDrop)));
     expect(prospect).to.include({ isPossible: true });
-    expect(prospect.words).to.match(/from backup 20260101T000000Z along timeline 1/);
+    expect(prospect.words).to.match(/from backup 20260101T000000Z on timeline 1/);
     const early = await ask(orderTo(time('2020-01-01T00:00:00Z')));
     expect(early.isPossible).to.equal(false);
-    expect(early.words).to.match(/earliest point/);
+    expect(early.words).to.match(/recovery window on timeline 1 starts at/);
   });
 
-  it('shows the point to nobody but its superuser, and goes back without a loss', async () => {
+  it('allows only superuser access, and can be undone without data loss', async () => {
     const { restored, postgres } = await restore(orderTo(time(beforeDrop)));
     expect(restored).to.include({ state: 'reached' });
     expect(restored!.lastCommitAt! <= beforeDrop).to.equal(true);
@@ -145,20 +145,22 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     expect(existsSync(join(pg1.volume, 'pgdata.before-restore'))).to.equal(false);
   });
 
-  it('leaves no trace of a copy that was given up', async () => {
+  it('leaves nothing in the archive after it is undone', async () => {
     const { archive } = leader.last('pg1')!;
     expect(archive!.last!.file.slice(0, 8)).to.equal('00000001');
-    expect((await ask(orderTo({ kind: 'latest' }))).words).to.match(/along timeline 1/);
+    expect((await ask(orderTo({ kind: 'latest' }))).words).to.match(
+      /from backup \S+ on timeline 1/,
+    );
   });
 
-  it('may be brought to another point while a copy is in the place of the data', async () => {
+  it('can switch to a different target before it is accepted', async () => {
     expect((await restore(orderTo(time(beforeDrop)))).restored).to.include({ state: 'reached' });
     const first = orderTo(time(afterFirst));
     expect((await restore(first)).restored).to.include({ state: 'reached' });
     expect(await rows()).to.equal('first');
   });
 
-  it('goes on where it was after its manager was killed', async () => {
+  it('resumes after the instance manager is killed', async () => {
     const id = `r${orders}`;
     const { bootId } = leader.last('pg1')!;
     await pg1.die();
@@ -173,7 +175,7 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     expect(await rows()).to.equal('first');
   });
 
-  it('begins a new timeline when it is accepted, and everybody may come in', async () => {
+  it('starts a new timeline and admits clients once accepted', async () => {
     await accept({ id: `r${orders}` } as RestoreWish);
     expect(existsSync(join(pg1.volume, 'pgdata.before-restore'))).to.equal(false);
     await write('third');
@@ -191,12 +193,12 @@ describeInTurn(2, 'a restore in place with PostgreSQL', function () {
     expect(leader.last('pg1')!.postgres).to.deep.include({ pendingRestart: [] });
   });
 
-  it('leads across the timelines: to the new one, and to the one that was left', async () => {
+  it('can target both the new timeline and the abandoned timeline', async () => {
     const here = await write('fourth');
     await write('fifth');
     const point = orderTo(time(here));
     const prospect = await ask(point);
-    expect(prospect.words).to.match(/along timeline 2/);
+    expect(prospect.words).to.match(/from backup \S+ on timeline 2/);
     await restore(point);
     expect(await rows()).to.equal('first third fourth');
     const left = orderTo(time(beforeDrop), { timeline: 1 });

@@ -1,7 +1,7 @@
 /**
- * A restore in place of data from a time in which the server had higher limits, and extensions and
- * subscriptions at work. Replay waited for ever for `max_connections`; and what ran in the copy spoke to
- * the outside: a subscription moved its publisher's slot on, and after `--undo` its rows were missing.
+ * Restores in place to a time when the server had higher limits and background workers.
+ * Regressions: replay paused indefinitely because of `max_connections`, and a subscription in the
+ * restored copy advanced its publisher's slot, so rows were missing after `--undo`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect } from 'chai';
@@ -18,11 +18,11 @@ const HIGH = {
   max_prepared_transactions: '10',
   max_worker_processes: '12',
 };
-/** Of contrib, with a worker of its own: as a scheduler of jobs has one. */
+/** A contrib library with a background worker, standing in for a job scheduler. */
 const LIBRARY = { shared_preload_libraries: 'pg_prewarm' };
 const WORKERS = ['autoprewarm leader', 'logical replication launcher'];
 
-describeInTurn(1, 'a restore in place from a time with other settings', function () {
+describeInTurn(1, 'an in-place restore to a time with different settings', function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();
@@ -41,7 +41,7 @@ describeInTurn(1, 'a restore in place from a time with other settings', function
     await pg1.sql('create table numbers (n int)');
     await pg1.sql('insert into numbers values (1)');
     await server.backUp();
-    // Raised for a while, after the backup.
+    // Raise the limits temporarily after the backup.
     await restartWith({ ...HIGH, ...LIBRARY });
     await pg1.sql("begin; insert into numbers values (2); prepare transaction 'two'");
     prepared = await pg1.sql(CLOCK);
@@ -55,7 +55,7 @@ describeInTurn(1, 'a restore in place from a time with other settings', function
     for (const step of cleanUp) await step();
   });
 
-  /** Those of PostgreSQL's processes that might speak to somebody. */
+  /** Lists the running background workers that could contact other systems. */
   function workers(): readonly string[] {
     const titles = readdirSync('/proc').flatMap((pid) => {
       if (!/^\d+$/.test(pid)) return [];
@@ -65,7 +65,7 @@ describeInTurn(1, 'a restore in place from a time with other settings', function
         const isOurs = Number(parent) === server.pg1.postmasterPid;
         return isOurs ? [readFileSync(`/proc/${pid}/cmdline`, 'utf8')] : [];
       } catch {
-        // It has just ended.
+        // The process has just exited.
         return [];
       }
     });
@@ -82,7 +82,7 @@ describeInTurn(1, 'a restore in place from a time with other settings', function
     );
   }
 
-  it('comes to its end, with what the server had then; nothing of it speaks to the outside', async () => {
+  it('completes with the data from that time and starts no background workers', async () => {
     await until(() => workers().length === WORKERS.length);
     const wish = server.wish({ time });
     expect((await server.ask(wish)).isPossible).to.equal(true);
@@ -93,7 +93,7 @@ describeInTurn(1, 'a restore in place from a time with other settings', function
     expect(await server.rows('select n from numbers order by n')).to.equal('1 2 3');
   });
 
-  it('has the transactions that were prepared, and goes on with them when it is accepted', async () => {
+  it('keeps prepared transactions, which can be committed after the restore is accepted', async () => {
     const wish = server.wish({ time: prepared });
     expect((await server.ask(wish)).isPossible).to.equal(true);
     expect((await server.restore(wish)).restored).to.include({ state: 'reached' });

@@ -1,7 +1,7 @@
 /**
- * A restore to a moment after which nothing was committed, and to points that do not exist. PostgreSQL
- * stops at the first commit behind a time; without one it ended with "recovery ended before configured
- * recovery target was reached", when production had long been stopped.
+ * Tests recovery targets that have no later commit or do not exist. PostgreSQL stops at the first
+ * commit after a target time. Regression: without such a commit, recovery failed with "recovery
+ * ended before configured recovery target was reached" after production had already been stopped.
  */
 import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -10,11 +10,11 @@ import { describeInTurn } from '../support/turns';
 
 const ROWS = 'select n from numbers order by n';
 
-describeInTurn(4, 'a restore to a quiet moment', function () {
+describeInTurn(4, 'a restore of an idle database', function () {
   const binDirectory = findBinDirectory();
   let server: RestoringServer;
   const cleanUp: (() => Promise<void>)[] = [];
-  /** After 2, and before 3. */
+  /** A time between the inserts of rows 2 and 3. */
   let between = '';
   let quiet = '';
   let quietLsn = '';
@@ -46,28 +46,29 @@ describeInTurn(4, 'a restore to a quiet moment', function () {
     readonly words: RegExp;
   }[] = [
     {
-      name: 'a year mistyped',
+      name: 'a mistyped year',
       target: () => ({ time: quiet.replace('20', '21') }),
-      words: /is in the future: here it is 20.* the earliest point is .*, the last is 0\//,
+      words: /is in the future \(the current server time is 20.* starts at .* and ends at 0\//,
     },
     {
-      name: 'a transaction that never was',
+      name: 'a nonexistent transaction',
       target: () => ({ xid: '4000000' }),
-      words: /transaction 4000000 is not in the WAL/,
+      words: /transaction 4000000 was not found in the WAL/,
     },
     {
-      name: 'a restore point that nobody made',
+      name: 'a nonexistent restore point',
       target: () => ({ name: 'before four' }),
-      words: /restore point "before four" is not in the WAL.* the earliest point is/,
+      words:
+        /restore point "before four" was not found in the WAL.* recovery window on timeline 1 starts at/,
     },
     {
-      name: 'a position that was not written yet',
+      name: 'an LSN beyond the end of the WAL',
       target: () => ({ lsn: 'FF/0' }),
-      words: /WAL position FF\/0 is not in reach/,
+      words: /\(LSN FF\/0\) is unreachable/,
     },
   ];
   for (const { name, target, words } of refusals) {
-    it(`refuses ${name} before anything stops, with what can be reached`, async () => {
+    it(`rejects ${name} before stopping the server, and reports the recovery window`, async () => {
       const prospect = await server.ask(server.wish(target()));
       expect(prospect.isPossible, prospect.words).to.equal(false);
       expect(prospect.words).to.match(words);
@@ -80,14 +81,14 @@ describeInTurn(4, 'a restore to a quiet moment', function () {
     readonly target: () => Parameters<RestoringServer['wish']>[0];
     readonly rows: string;
   }[] = [
-    { name: 'the quiet moment', target: () => ({ time: quiet }), rows: '1 2 3' },
+    { name: 'a time after the last commit', target: () => ({ time: quiet }), rows: '1 2 3' },
     {
-      name: 'the quiet moment, exclusive',
+      name: 'a time after the last commit, exclusive',
       target: () => ({ time: quiet, exclusive: true }),
       rows: '1 2 3',
     },
-    { name: 'the last position', target: () => ({ lsn: quietLsn }), rows: '1 2 3' },
-    { name: 'a moment between two', target: () => ({ time: between }), rows: '1 2' },
+    { name: 'the last LSN', target: () => ({ lsn: quietLsn }), rows: '1 2 3' },
+    { name: 'a time between two commits', target: () => ({ time: between }), rows: '1 2' },
     { name: 'a restore point', target: () => ({ name: 'before three' }), rows: '1 2' },
     { name: 'a transaction', target: () => ({ xid: third }), rows: '1 2 3' },
     {
@@ -97,7 +98,7 @@ describeInTurn(4, 'a restore to a quiet moment', function () {
     },
   ];
   for (const { name, target, rows } of points) {
-    it(`brings back ${name}`, async () => {
+    it(`recovers to ${name}`, async () => {
       const wish = server.wish(target());
       const prospect = await server.ask(wish);
       expect(prospect.isPossible, prospect.words).to.equal(true);

@@ -1,7 +1,7 @@
 /**
- * A restore to just before somebody dropped a database. `DROP DATABASE` marks it as invalid and removes
- * its files before it commits: recovery that stops before the commit had replayed both, and what was
- * wanted back could not be opened.
+ * Regression: `DROP DATABASE` marks a database as invalid and removes its files before it commits.
+ * Recovery that stopped just before the commit had replayed both steps, so the database could not
+ * be opened.
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -44,7 +44,7 @@ describeInTurn(1, 'a restore to just before DROP DATABASE', function () {
     await pg1.sql('insert into other values (1)');
     time = await pg1.sql(CLOCK);
     const before = await pg1.sql('select pg_current_wal_insert_lsn()');
-    // The number of the next transaction, which is that of the drop.
+    // The next transaction ID will be used by DROP DATABASE.
     xid = await pg1.sql("select split_part(pg_current_snapshot()::text, ':', 2)");
     await pg1.sql('drop database shop');
     lsn = await pg1.sql(
@@ -60,16 +60,16 @@ describeInTurn(1, 'a restore to just before DROP DATABASE', function () {
 
   for (const { name, target } of [
     { name: 'a time', target: () => ({ time }) },
-    { name: 'a position', target: () => ({ lsn }) },
+    { name: 'an LSN', target: () => ({ lsn }) },
     { name: 'the transaction itself', target: () => ({ xid, exclusive: true }) },
   ]) {
-    it(`has all rows of the database, by ${name}`, async () => {
+    it(`recovers all rows when the target is ${name}`, async () => {
       const wish = server.wish(target());
       const prospect = await server.ask(wish);
-      expect(prospect.words).to.match(/a DROP DATABASE was under way there/);
+      expect(prospect.words).to.match(/a DROP DATABASE was in progress at the recovery target/);
       const { restored } = await server.restore(wish);
       expect(restored).to.include({ state: 'reached' });
-      expect(restored?.remark).to.match(/^a DROP DATABASE was under way there/);
+      expect(restored?.remark).to.match(/^a DROP DATABASE was in progress at the recovery target/);
       expect(inShop(COUNT)).to.equal('2000');
       expect(await server.rows('select n from other order by n')).to.equal('1');
       await server.lead();

@@ -1,4 +1,4 @@
-/** Recoveries of real backups to every kind of target, and how each of them fails. */
+/** Tests recovery of real backups to every kind of target, including the failure cases. */
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
@@ -32,20 +32,20 @@ import { describeInTurn } from '../support/turns';
 const CONNECTIONS = 20;
 const CONNECTIONS_LATER = 40;
 
-/** What happened, in the order in which it did. */
+/** The events on the original server, in chronological order. */
 interface Story {
-  /** Inside of the backup. */
+  /** An LSN within the backup. */
   readonly checkpointLsn: string;
-  /** The transaction that wrote 3, and the moment and position of its commit. */
+  /** The transaction that inserted 3, with its commit time and LSN. */
   readonly third: { readonly xid: string; readonly at: string; readonly lsn: string };
   readonly restorePoint: 'before three';
   readonly droppedAt: string;
-  /** Files with what was written after the backup, one after the other. */
+  /** The WAL segments written after the backup, in order. */
   readonly segments: readonly string[];
   readonly endLsn: string;
 }
 
-/** A server that archives by `cp`, and its backup. */
+/** A server that archives WAL with `cp`, together with its backup. */
 class Original {
   readonly root: string;
   readonly data: string;
@@ -69,7 +69,7 @@ class Original {
       `archive_command = 'test ! -f ${this.archive}/%f && cp %p ${this.archive}/%f'`,
       `max_connections = ${CONNECTIONS}`,
       'track_commit_timestamp = on',
-      // Nothing of this may reach the throwaway.
+      // The temporary server must not inherit these settings.
       "primary_conninfo = 'host=/nowhere'",
       "restore_command = 'false'",
     ]);
@@ -143,7 +143,7 @@ class Original {
     };
   }
 
-  /** The archive, changed. */
+  /** Returns the path of a modified copy of the archive. */
   archiveWith(name: string, change: (path: string) => void): string {
     const path = join(this.root, name);
     execFileSync('cp', ['-a', this.archive, path]);
@@ -166,7 +166,7 @@ class Original {
   }
 }
 
-describe('a throwaway recovery', () => {
+describe('recovery on a temporary server', () => {
   const binDirectory = findBinDirectory() ?? '';
   let original: Original;
   let story: Story;
@@ -279,19 +279,19 @@ describe('a throwaway recovery', () => {
         numbers: '1 2',
       },
       {
-        name: 'a position behind a commit',
+        name: 'an LSN after a commit',
         target: () => ({ lsn: story.third.lsn, exclusive: true }),
         end: 'paused',
         numbers: '1 2 3',
       },
       {
-        name: 'a position, to be promoted there',
+        name: 'an LSN, followed by promotion',
         target: () => ({ lsn: story.third.lsn, action: 'promote' }),
         end: 'promoted',
         numbers: '1 2 3',
       },
       {
-        name: 'the end of the WAL, over settings that were raised on the way',
+        name: 'the end of the WAL, across an increase of max_connections',
         target: () => ({ latest: true }),
         end: 'promoted',
         numbers: 'dropped',
@@ -306,7 +306,7 @@ describe('a throwaway recovery', () => {
       });
     }
 
-    it('a restore point, to be shut down there', async () => {
+    it('a restore point, followed by shutdown', async () => {
       const recovery = await recover({ name: story.restorePoint, action: 'shutdown' });
       expect(recovery).to.deep.include({ end: 'shut down', problem: null });
       expect(processesIn(dataDirectory())).to.deep.equal([]);
@@ -314,7 +314,7 @@ describe('a throwaway recovery', () => {
       expect(control).to.match(/cluster state: +shut down in recovery/);
     });
 
-    it('says where it got, and how fast', async () => {
+    it('reports the position reached and the replay rate', async () => {
       const order = {
         target: targetOf({ xid: story.third.xid }),
         restoreCommand: from(original.archive),
@@ -323,16 +323,16 @@ describe('a throwaway recovery', () => {
       const { recovery, progress } = await restorer.recover(copy, order);
       const { lsn, at } = recovery.restoredTo;
       expect(at).to.equal(story.third.at);
-      // Right behind it something may have been written by PostgreSQL itself.
+      // PostgreSQL may have written its own records right after the commit.
       expect(lagBytes(story.third.lsn, lsn!)).to.be.below(1000);
       expect(recovery.message).to.equal(
-        `restored to transaction ${story.third.xid} (WAL position ${lsn!}, last transaction ${at!})`,
+        `restored to transaction ${story.third.xid} (LSN ${lsn!}, last transaction at ${at!})`,
       );
       expect(progress.at(-1)).to.include({ lsn, at });
       expect(progress.at(-1)!.bytesPerSecond).to.be.above(0);
     });
 
-    it('can be reached by nobody else, and keeps to itself', async () => {
+    it('is isolated from other users and servers', async () => {
       await recover({ latest: true });
       const settings = `select
         current_setting('listen_addresses') as listen, current_setting('archive_mode') as archive,
@@ -345,9 +345,9 @@ describe('a throwaway recovery', () => {
         port: '5432',
         subscribers: '0',
       });
-      // Its new timeline is nobody's business.
+      // The new timeline must not appear in the original archive.
       expect(readdirSync(original.archive).filter((name) => name.endsWith('.history'))).to.be.empty;
-      // Root may enter every directory, but peer authentication asks who it is.
+      // Root can access the socket directory, but peer authentication rejects it.
       const asRoot = ['-X', '-U', 'postgres', '-h', copy.socket, '-p', '5432', '-c', 'select 1'];
       if (process.getuid?.() === 0) {
         expect(() => execFileSync(join(binDirectory, 'psql'), asRoot, { stdio: 'pipe' })).to.throw(
@@ -372,7 +372,7 @@ describe('a throwaway recovery', () => {
       readonly says: () => readonly string[];
     }
     const remove = (index: number) => (path: string) => rmSync(join(path, story.segments[index]!));
-    /** Of the first record in it, behind the header of its first page. */
+    /** Corrupts a segment's first record, which follows the first page header. */
     const damage = (index: number) => (path: string) => {
       const file = join(path, story.segments[index]!);
       const bytes = readFileSync(file);
@@ -385,58 +385,64 @@ describe('a throwaway recovery', () => {
     };
     const rows: readonly Row[] = [
       {
-        name: 'a position before the end of the backup',
+        name: 'an LSN before the end of the backup',
         target: () => ({ lsn: story.checkpointLsn }),
         end: 'failed',
         reason: 'TargetTooEarly',
-        says: () => ['lies before the end of the backup'],
+        says: () => ['is before the end of the backup'],
       },
       {
         name: 'a time before the backup',
         target: () => ({ time: '2020-01-01T00:00:00Z' }),
         end: 'failed',
         reason: 'TargetTooEarly',
-        says: () => ['take an earlier backup'],
+        says: () => ['Use an earlier backup'],
       },
       {
         name: 'a time after the last transaction',
         target: () => ({ time: '2100-01-01T00:00:00Z' }),
         end: 'failed',
         reason: 'TargetNotReached',
-        says: () => ['2100-01-01T00:00:00Z was not reached', 'or latest'],
+        says: () => [
+          'ended before the recovery target (2100-01-01T00:00:00Z) was reached',
+          'or the target "latest"',
+        ],
       },
       {
         name: 'an unknown restore point',
         target: () => ({ name: 'after three' }),
         end: 'failed',
         reason: 'TargetNotReached',
-        says: () => ['restore point "after three" was not reached', 'check the name'],
+        says: () => [
+          'ended before the recovery target (restore point "after three") was reached',
+          'Check the name',
+        ],
       },
       {
         name: 'a transaction from before the backup',
         target: () => ({ xid: '3' }),
         end: 'failed',
         reason: 'TargetNotReached',
-        says: () => ['transaction 3 was not reached'],
+        says: () => ['ended before the recovery target (transaction 3) was reached'],
       },
       {
-        name: 'a position behind a missing segment',
+        name: 'an LSN after a missing segment',
         target: () => ({ lsn: story.endLsn }),
         archive: remove(1),
         end: 'failed',
         reason: 'WalMissing',
-        says: () => [`next file would be ${story.segments[1]!}`, 'the last transaction being of'],
+        says: () => [`the next required file is ${story.segments[1]!}`, 'last transaction at'],
       },
       {
-        name: 'the end of the WAL behind a missing segment',
+        name: 'the end of the WAL after a missing segment',
         target: () => ({ latest: true }),
         archive: remove(1),
         end: 'promoted',
         reason: 'WalMissing',
-        says: () => [`next file would be ${story.segments[1]!}`],
+        says: () => [`the next required file is ${story.segments[1]!}`],
       },
       {
-        name: 'a position behind a damaged segment',
+        name: 'an LSN after a corrupt segment',
         target: () => ({ lsn: story.endLsn }),
         archive: damage(1),
         end: 'failed',
@@ -444,7 +450,7 @@ describe('a throwaway recovery', () => {
         says: () => [story.segments[1]!],
       },
       {
-        name: 'the end of the WAL behind a damaged segment',
+        name: 'the end of the WAL after a corrupt segment',
         target: () => ({ latest: true }),
         archive: damage(1),
         end: 'promoted',
@@ -452,7 +458,7 @@ describe('a throwaway recovery', () => {
         says: () => [story.segments[1]!],
       },
       {
-        name: 'the end of the WAL behind half a segment',
+        name: 'the end of the WAL after a truncated segment',
         target: () => ({ latest: true }),
         archive: cut(1),
         end: 'failed',
@@ -467,7 +473,7 @@ describe('a throwaway recovery', () => {
         },
         end: 'failed',
         reason: 'WalMissing',
-        says: () => ['WAL at which the backup begins', 'Recovery got nowhere'],
+        says: () => ['WAL at the start of the backup', 'Recovery replayed no WAL'],
       },
       {
         name: 'a timeline that does not exist',
@@ -493,7 +499,7 @@ describe('a throwaway recovery', () => {
       });
     }
 
-    it('an archive that cannot answer is not taken for the end of the WAL', async () => {
+    it('an unavailable archive is not mistaken for the end of the WAL', async () => {
       const { recovery } = await restorer.recover(copy, {
         target: targetOf({ latest: true }),
         restoreCommand: `test %f != ${story.segments[1]!} || { echo "no peer answers" >&2; exit 126; }; ${from(original.archive)}`,
@@ -504,7 +510,7 @@ describe('a throwaway recovery', () => {
       expect(recovery.message).to.include('no peer answers').and.include(story.segments[1]!);
     });
 
-    it('a copy that points at files of the original is never started', async () => {
+    it("a copy that links to the original server's files is never started", async () => {
       const backup = join(original.root, 'with-tablespace');
       execFileSync('cp', ['-a', original.backup, backup]);
       symlinkSync(original.archive, join(backup, 'pg_tblspc', '16400'));
@@ -519,7 +525,7 @@ describe('a throwaway recovery', () => {
     });
   });
 
-  describeInTurn(2, 'that is broken off', () => {
+  describeInTurn(2, 'that is interrupted', () => {
     const hangs = (): string =>
       `if test %f = ${story.segments[1]!}; then touch ${copy.scratch}/copy/asked; exec sleep 1000; fi; ${from(original.archive)}`;
     const isAsked = (): boolean => existsSync(join(copy.scratch, 'copy', 'asked'));
@@ -529,7 +535,7 @@ describe('a throwaway recovery', () => {
       walEndsAtLsn: null,
     });
 
-    it('leaves nothing when it is called off', async () => {
+    it('leaves nothing behind when cancelled', async () => {
       const failure = failureOf(restorer.recover(copy, hanging()));
       await until(isAsked);
       await restorer.callOff();
@@ -547,13 +553,13 @@ describe('a throwaway recovery', () => {
         },
       },
       {
-        name: 'is looked at',
+        name: 'is open for inspection',
         begin: async () => {
           await recover({ immediate: true });
         },
       },
     ]) {
-      it(`ends with the manager that is killed while it ${name}, and is cleared away by the next`, async () => {
+      it(`stops if the instance manager is killed while the server ${name}, and is cleaned up on restart`, async () => {
         await begin();
         expect(processesIn(dataDirectory())).not.to.be.empty;
         await restorer.kill();
@@ -561,14 +567,14 @@ describe('a throwaway recovery', () => {
         restorer = await Restorer.begin();
         await restorer.clear(copy.scratch);
         expect(readdirSync(copy.scratch)).to.deep.equal([]);
-        // The next one has the same place.
+        // The next recovery reuses the same directory.
         expect(await recover({ immediate: true })).to.deep.include({ end: 'paused' });
         await restorer.remove();
         expectNothingLeft();
       });
     }
 
-    it('is cleared away while it runs, when the next manager comes before the guard', async () => {
+    it('is stopped and removed by a new instance manager if the watchdog has not acted yet', async () => {
       await recover({ immediate: true });
       const next = await Restorer.begin();
       await next.clear(copy.scratch);
@@ -602,11 +608,11 @@ describe('a throwaway recovery', () => {
       ],
     });
 
-    it('looks at every table, asks the query and leaves nothing', async () => {
+    it('checks every table, runs the query and cleans up', async () => {
       const report = await restorer.drill(copy, order());
       expect(report.problem).to.equal(null);
       expect(report.checks.map(({ name, isGood }) => ({ name, isGood }))).to.deep.equal([
-        { name: 'every table and index is whole (pg_amcheck)', isGood: true },
+        { name: 'table and index integrity check (pg_amcheck)', isGood: true },
         { name: 'databases', isGood: true },
       ]);
       expect(report.restoredTo?.timeline).to.equal(2);
@@ -617,16 +623,16 @@ describe('a throwaway recovery', () => {
       expectNothingLeft();
     });
 
-    it('fails when the query says something else', async () => {
+    it('fails if the query returns an unexpected result', async () => {
       const report = await restorer.drill(copy, order({ expect: '2' }));
       expect(report.problem).to.deep.equal({
         reason: 'CheckFailed',
-        message: 'databases: no, it says "1", expected is "2"',
+        message: 'databases failed: the query returned "1", expected "2"',
       });
       expectNothingLeft();
     });
 
-    it('asks it as the role that is named, and runs no command of psql', async () => {
+    it('runs the query as the given role and does not execute psql commands', async () => {
       const role = 'pg_monitor';
       const asked = await restorer.drill(copy, order({ role, query: 'select 1' }));
       expect(asked.problem?.message).to.include('role "pg_monitor" is not permitted to log in');
@@ -636,7 +642,7 @@ describe('a throwaway recovery', () => {
       expect(existsSync('/tmp/pgswarm-was-here')).to.equal(false);
     });
 
-    it('fails when the WAL has a hole, and still looks at what was restored', async () => {
+    it('fails if the WAL has a gap, but still checks the restored data', async () => {
       const archive = original.archiveWith('hole', (path) =>
         rmSync(join(path, story.segments[2]!)),
       );
@@ -646,20 +652,20 @@ describe('a throwaway recovery', () => {
       expectNothingLeft();
     });
 
-    describe('with a table that is damaged', () => {
+    describe('with a corrupt table', () => {
       let backup: string;
 
       before(() => {
         backup = join(original.root, 'damaged');
         execFileSync('cp', ['-a', original.backup, backup]);
-        // The second page of pg_depend, which is read by nobody who only starts and connects.
+        // Corrupt the second page of pg_depend, which is not read during startup or login.
         const heap = join(backup, 'base', '5', '2608');
         const bytes = readFileSync(heap);
         bytes.fill(0xff, 8192 + 4000, 8192 + 4100);
         writeFileSync(heap, bytes);
       });
 
-      it('is found by pg_amcheck', async () => {
+      it('detects the corruption with pg_amcheck', async () => {
         const { problem, checks } = await restorer.drill({ ...copy, backup }, order());
         expect(problem?.reason).to.equal('CheckFailed');
         expect(problem?.message).to.match(/invalid page|checksum/);
@@ -667,7 +673,7 @@ describe('a throwaway recovery', () => {
         expectNothingLeft();
       });
 
-      it('is found by reading every table where there is no pg_amcheck', async () => {
+      it('detects the corruption by reading every table if pg_amcheck is missing', async () => {
         const programs = original.directory('programs');
         for (const name of readdirSync(binDirectory).filter((each) => each !== 'pg_amcheck')) {
           symlinkSync(join(binDirectory, name), join(programs, name));
@@ -675,8 +681,8 @@ describe('a throwaway recovery', () => {
         const without = { ...copy, backup, binDirectory: programs };
         const { checks } = await restorer.drill(without, order());
         expect(checks.map(({ name, isGood }) => `${name}: ${String(isGood)}`)).to.deep.equal([
-          'every table of postgres can be read: false',
-          'every table of template1 can be read: true',
+          'read check of all tables in database postgres: false',
+          'read check of all tables in database template1: true',
           'databases: true',
         ]);
         expect(checks[0]!.detail).to.match(/^pg_depend: invalid page/);
@@ -684,7 +690,7 @@ describe('a throwaway recovery', () => {
       });
     });
 
-    it('says why it could not even begin', async () => {
+    it('reports why it could not start', async () => {
       const report = await restorer.drill({ ...copy, backup: '/nowhere' }, order());
       expect(report.problem?.message).to.include('/nowhere');
       expect(report.restoredTo).to.equal(null);

@@ -1,4 +1,6 @@
-/** Whose the owner's password is, whatever has happened to the data and to the keys. */
+/**
+ * Tests whether pgswarm or the user controls the owner's password after key changes and restores.
+ */
 import { expect } from 'chai';
 import { LocalConnection } from '../../src/adapters/postgres/local-connection';
 import { ensureRoles } from '../../src/adapters/postgres/roles';
@@ -7,10 +9,10 @@ import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
 const HERE = { replication: 'replication here', owner: 'owner here' };
-/** After a rotation of the root key, or in a cluster that was made from a backup. */
+/** The passwords after a root key rotation, or in a cluster restored from a backup. */
 const ELSEWHERE = { replication: 'replication elsewhere', owner: 'owner elsewhere' };
 const PERSONS = "alter role app password 'a person''s'";
-/** A version that kept no note of it. */
+/** Simulates an older version that did not record which password it had set. */
 const EARLIER = 'alter role pgswarm_replication reset all';
 
 interface Story {
@@ -21,34 +23,34 @@ interface Story {
 }
 
 const STORIES: readonly Story[] = [
-  { what: 'is given once', then: [], passwords: HERE, owner: HERE.owner },
+  { what: 'is set once', then: [], passwords: HERE, owner: HERE.owner },
   {
-    what: 'is given anew with another key',
+    what: 'is updated after a key change',
     then: [],
     passwords: ELSEWHERE,
     owner: ELSEWHERE.owner,
   },
-  { what: "stays a person's", then: [PERSONS], passwords: HERE, owner: "a person's" },
+  { what: 'is kept if a user set it', then: [PERSONS], passwords: HERE, owner: "a person's" },
   {
-    what: "stays a person's with another key",
+    what: 'is kept after a key change if a user set it',
     then: [PERSONS],
     passwords: ELSEWHERE,
     owner: "a person's",
   },
   {
-    what: "stays a person's when an earlier version ran before",
+    what: 'is kept if a user set it under an older version',
     then: [EARLIER, PERSONS],
     passwords: HERE,
     owner: "a person's",
   },
   {
-    what: "stays a person's when he has changed that of the standbys, too",
+    what: 'is kept if a user set it and also changed the replication password',
     then: [PERSONS, "alter role pgswarm_replication password 'forgotten'"],
     passwords: HERE,
     owner: "a person's",
   },
   {
-    what: 'is given in a cluster that was made from the data of an earlier version',
+    what: "is updated in a cluster restored from an older version's data",
     then: [EARLIER],
     passwords: ELSEWHERE,
     owner: ELSEWHERE.owner,
@@ -108,7 +110,7 @@ describe("the owner's password", () => {
     });
   }
 
-  it('does not let in an owner whom a person has locked out', async () => {
+  it('does not restore LOGIN after a user has revoked it', async () => {
     await ensure(HERE);
     server.sql('alter role app nologin');
     await ensure(HERE);

@@ -1,7 +1,7 @@
 /**
- * Goal: what a standby answers to a roll call is final, and the old primary has nothing confirmed by it
- * any more, whatever runs there. Method: two instance managers with real PostgreSQL; the old primary
- * goes on writing all the time, as one does whose exit Swarm has reported by mistake.
+ * The LSN that a standby reports in a roll call must be final, and the standby must not acknowledge
+ * further commits. The old primary keeps writing throughout, as it would if Swarm had wrongly
+ * reported its exit.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
@@ -63,7 +63,7 @@ describe('a standby that answers a roll call', () => {
     await Promise.all([pg1.start(), pg2.start()]);
     leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
     const { report } = await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
-    if (report.volume.kind !== 'tagged') throw new Error('not filled');
+    if (report.volume.kind !== 'tagged') throw new Error('the volume was not initialised');
     const { systemIdentifier } = report.volume.tag;
     const sync = { number: 1, names: ['pg2'] };
     const slots = [slotName('pg2')];
@@ -91,7 +91,7 @@ describe('a standby that answers a roll call', () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  it('has cut the stream, and says no more and no less however much is written', async () => {
+  it('stops streaming and reports the same LSN despite further writes', async () => {
     const beganAtMs = performance.now();
     leader.assign('pg2', standby, call('1.1'));
     const { report, atMs } = await leader.until('pg2', answered('1.1'));
@@ -110,7 +110,7 @@ describe('a standby that answers a roll call', () => {
     expect(await pg1.sql('select count(*) from pg_stat_replication')).to.equal('0');
   });
 
-  it('confirms no commit of the old primary, also when it is started again', async () => {
+  it('acknowledges no commits from the old primary, even after a restart', async () => {
     const commit = pg1.sql('insert into numbers values (100)');
     await eventually(async () => expect(await pg1.sql(waiting)).to.equal('1'));
     const before = receivedBy(leader.last('pg2')!);
@@ -120,12 +120,13 @@ describe('a standby that answers a roll call', () => {
       'pg2',
       (each) => answered('1.1')(each) && pg2.postmasterPid !== postmaster,
     );
-    // Half a record may have come before the stream was cut: a start does not count it.
+    // A partial record may have arrived before streaming stopped. It does not count after a
+    // restart.
     expect(compareLsn(receivedBy(report), before)).to.be.at.most(0);
     expect(lagBytes(before, receivedBy(report))).to.be.below(PAGE_BYTES);
     expect(await pg1.sql(waiting)).to.equal('1');
 
-    // The call is taken back: the old primary goes on.
+    // Cancel the roll call, so that the old primary can continue.
     leader.assign('pg2', standby);
     await leader.until('pg2', isStreaming);
     await commit;
@@ -133,7 +134,7 @@ describe('a standby that answers a roll call', () => {
     expect((await rowsOn(pg2)).split(' ')).to.have.length(22);
   });
 
-  it('is promoted from there, and follows another upstream after a call', async () => {
+  it('can be promoted at the reported position', async () => {
     leader.assign('pg2', standby, call('1.2'));
     await leader.until('pg2', answered('1.2'));
     await writeAlone(201);

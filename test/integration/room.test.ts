@@ -1,4 +1,6 @@
-/** A data volume that gets full under a real PostgreSQL: what is refused, and what brings it back. */
+/**
+ * Tests write protection and recovery when the data volume of a real PostgreSQL server fills up.
+ */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdtempSync, rmSync, statfsSync, statSync } from 'node:fs';
@@ -15,7 +17,7 @@ import { isPrimary } from './support/reports';
 import { primaryWith, settingsWith } from './support/told';
 
 const MEGABYTE = 1024 ** 2;
-/** Writes are refused below 64 MB. */
+/** With this volume size, writes are rejected below 64 MB of free space. */
 const VOLUME_BYTES = 400 * MEGABYTE;
 const RESERVE_BYTES = VOLUME_BYTES / 8;
 const SETTINGS = settingsWith({
@@ -23,7 +25,7 @@ const SETTINGS = settingsWith({
 });
 const PRIMARY = primaryWith();
 
-describe('a data volume that gets full', () => {
+describe('a server whose data volume fills up', () => {
   const binDirectory = findBinDirectory();
   const identity = runAs();
   let root = '';
@@ -82,7 +84,7 @@ describe('a data volume that gets full', () => {
 
   const filler = (): string => join(pg1.volume, 'lost+found');
 
-  /** Leaves so much of the volume. */
+  /** Fills the volume until only `leftBytes` are free. */
   function fill(leftBytes: number): void {
     const { bavail, bsize } = statfsSync(pg1.volume);
     const taken = statSync(filler(), { throwIfNoEntry: false })?.size ?? 0;
@@ -92,9 +94,9 @@ describe('a data volume that gets full', () => {
 
   const makeRoom = (): void => rmSync(filler());
 
-  it('keeps a reserve of real blocks', untilReserved);
+  it('keeps a fully allocated reserve file', untilReserved);
 
-  it('refuses new transactions that write, unless they insist, and takes that back', async () => {
+  it('makes transactions read-only by default until disk space is freed', async () => {
     fill(50 * MEGABYTE);
     await untilStage('full');
     await eventuallyRefused();
@@ -104,25 +106,25 @@ describe('a data volume that gets full', () => {
     await eventually(insert);
   });
 
-  it('gives half of the reserve to a PostgreSQL that could not even end in order', async () => {
+  it('releases half of the reserve if PostgreSQL could not otherwise shut down cleanly', async () => {
     fill(0);
     await untilStage('full');
     await eventually(async () => {
       expect(statSync(reserve()).size).to.equal(RESERVE_BYTES / 2);
       return Promise.resolve();
     });
-    // Without room this is a PANIC: the state of replication slots goes into new files.
+    // Without free space this would PANIC, because slot state is written to new files.
     await pg1.sql('checkpoint');
   });
 
-  it('gives up the rest for one that has no room to start, and makes the reserve again', async () => {
+  it('releases the rest of the reserve for startup, and recreates it later', async () => {
     fill(0);
     process.kill(pg1.postmasterPid, 'SIGKILL');
     await leader.until('pg1', (report) => !isPrimary(report));
     await leader.until('pg1', isPrimary);
     expect(existsSync(reserve())).to.equal(false);
-    expect(pg1.log).to.include('its reserve is given up');
-    // Refused from the first moment: nothing takes the room that was just made.
+    expect(pg1.log).to.include('released the reserved disk space');
+    // Writes are rejected from startup, so that they cannot use the released space.
     expect(await refusal()).to.match(/read-only transaction/);
     makeRoom();
     await untilStage('ample');
@@ -130,7 +132,7 @@ describe('a data volume that gets full', () => {
     await untilReserved();
   });
 
-  it('lets PostgreSQL wait with its WAL as long as a person wants', async () => {
+  it('pauses WAL archiving for the requested time', async () => {
     leader.archivePauseMs = 60_000;
     const pausedLeftMs = ({ archive }: Report): number => archive?.pausedLeftMs ?? 0;
     await leader.until('pg1', (report) => pausedLeftMs(report) > 55_000);
@@ -140,7 +142,7 @@ describe('a data volume that gets full', () => {
 
   async function refusal(): Promise<string> {
     return await insert().then(
-      () => 'it was accepted',
+      () => 'the write was accepted',
       (error: unknown) => String(error),
     );
   }
@@ -150,7 +152,7 @@ describe('a data volume that gets full', () => {
   }
 });
 
-/** False where nobody may mount. */
+/** Mounts a small tmpfs. Returns false if mounting is not permitted. */
 function mountSmall(path: string): boolean {
   const { uid, gid } = runAs() ?? {};
   const owner = uid === undefined || gid === undefined ? '' : `,uid=${uid},gid=${gid}`;

@@ -1,4 +1,6 @@
-/** The root key's way into a service's own containers. DOCKER_HOST must name a manager with the image. */
+/**
+ * Tests mounting the root key in a service. DOCKER_HOST must point to a manager that has the image.
+ */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { type Docker, openDocker, requireManager } from '../../src/adapters/swarm/docker';
@@ -19,7 +21,7 @@ describe('the root key in Swarm', () => {
 
   before(async function () {
     if (process.env['DOCKER_HOST'] === undefined) {
-      console.log('    skipped: DOCKER_HOST names no Swarm manager');
+      console.log('    skipped: DOCKER_HOST is not set to a Swarm manager');
       this.skip();
     }
     docker = openDocker();
@@ -39,12 +41,14 @@ describe('the root key in Swarm', () => {
     await docker.delete(`/services/${name}`).catch(() => undefined);
   });
 
-  /** The newest running container of the service, as the operator in it would know itself. */
+  /**
+   * Returns the short ID of the service's newest running container, which is also its host name.
+   */
   const container = async (): Promise<string> => {
     const filters = { label: [`com.docker.swarm.service.name=${name}`], status: ['running'] };
     const found = (await docker.get('/containers/json', { query: { filters } })) as Container[];
     const newest = found.toSorted((a, b) => a.Created - b.Created).at(-1);
-    if (newest === undefined) throw new Error('it does not run yet');
+    if (newest === undefined) throw new Error('the container is not running yet');
     return newest.Id.slice(0, 12);
   };
 
@@ -56,7 +60,7 @@ describe('the root key in Swarm', () => {
     return secrets.map(({ SecretName: secret }) => secret);
   };
 
-  it('is made and mounted once, and the operator restarts with it', async () => {
+  it('is created and mounted once, which restarts the operator', async () => {
     const first = await eventually(container);
     expect(await ownImage(docker, first)).to.equal(IMAGE);
     expect(await mountRootKey(docker, first)).to.equal('mounted');
@@ -67,7 +71,7 @@ describe('the root key in Swarm', () => {
     });
   });
 
-  it('comes back when a deployment has taken it away', async () => {
+  it('is mounted again after a deployment removes it', async () => {
     const { Version, Spec } = (await docker.get(`/services/${name}`)) as {
       Version: { Index: number };
       Spec: object;
@@ -80,13 +84,13 @@ describe('the root key in Swarm', () => {
     expect(await mounts()).to.deep.equal([ROOT_KEY_SECRET]);
   });
 
-  it('is refused outside of a service, with what to do', async () => {
+  it('cannot be mounted outside a service, and the error gives a hint', async () => {
     const body = { Image: IMAGE, Entrypoint: ['sleep', '60'] };
     const made = (await docker.post('/containers/create', { body })) as { Id: string };
     try {
       let message = '';
       await mountRootKey(docker, made.Id).catch((error: unknown) => (message = String(error)));
-      expect(message).to.match(/belongs to no Swarm service.*pgswarm install/);
+      expect(message).to.match(/is not part of a Swarm service.*pgswarm install/);
       expect(await ownImage(docker, made.Id)).to.equal(null);
     } finally {
       await docker.delete(`/containers/${made.Id}`);

@@ -1,4 +1,4 @@
-/** Settings on their way into real servers: refused, waiting for the primary, rolled back. */
+/** Tests how settings are rejected, deferred and rolled back on real servers. */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,7 +23,7 @@ const pendingOf = ({ postgres }: Report): readonly string[] =>
 const isDone = (id: string) => (report: Report) =>
   report.restartedFor === id && (isPrimary(report) || isStreaming(report));
 
-describe('settings of running servers', () => {
+describe('changing the settings of running servers', () => {
   const binDirectory = findBinDirectory();
   const isAble = binDirectory !== null && runAs() !== null;
   let root: string;
@@ -34,7 +34,7 @@ describe('settings of running servers', () => {
   let restarts = 0;
   let generation = 0;
 
-  /** Both get the same parameters, and one is told to restart. */
+  /** Assigns the same parameters to both servers and optionally restarts one of them. */
   function tell(parameters: Readonly<Record<string, string>>, restarting?: 'pg1' | 'pg2'): string {
     restarts += restarting === undefined ? 0 : 1;
     generation += 1;
@@ -66,7 +66,7 @@ describe('settings of running servers', () => {
     return (await leader.until(server, isDone(id))).report;
   }
 
-  /** pg2 knows all that pg1 has written so far, the limits that it runs with included. */
+  /** Waits until pg2 has replayed all of pg1's WAL, including its parameter changes. */
   async function untilReplayed(): Promise<void> {
     const lsn = await pg1.sql('select pg_current_wal_flush_lsn()');
     await leader.until(
@@ -112,7 +112,7 @@ describe('settings of running servers', () => {
     if (process.env['KEEP'] === undefined) rmSync(root, { recursive: true, force: true });
   });
 
-  it('knows which parameters need a restart as this server knows it', async () => {
+  it('agrees with PostgreSQL on which parameters need a restart', async () => {
     const known = await pg1.sql(
       "select string_agg(name, ' ' order by name) from pg_settings where context = 'postmaster'",
     );
@@ -136,10 +136,10 @@ describe('settings of running servers', () => {
     },
     'must be less than': { superuser_reserved_connections: '100' },
     'invalid value for parameter "lock_timeout"': { lock_timeout: 'soon' },
-    'MB of shared memory, the machine has': { shared_buffers: '4TB' },
+    'MB of shared memory, but the node has only': { shared_buffers: '4TB' },
   };
   for (const [words, parameters] of Object.entries(refused)) {
-    it(`refuses what a start would refuse: ${words}`, async () => {
+    it(`rejects settings that would prevent startup: ${words}`, async () => {
       tell({ ...SMALL, ...parameters });
       await leader.until(
         'pg1',
@@ -162,16 +162,17 @@ describe('settings of running servers', () => {
     for (const server of ['pg1', 'pg2']) {
       const isTold = ({ settings }: Report): boolean => settings?.generation === generation;
       const { report } = await leader.until(server, isTold);
-      expect(pendingOf(report), 'known when it says that it was told').to.include(
-        'max_connections',
-      );
+      expect(
+        pendingOf(report),
+        'the pending restart is reported together with the generation',
+      ).to.include('max_connections');
     }
     await restart('pg2', more);
     await restart('pg1', more);
     expect([await connections(pg1), await connections(pg2)]).to.deep.equal(['60', '60']);
   });
 
-  it('lowers a limit on the primary first: a standby that is restarted before waits', async () => {
+  it('lowers a limit on the primary first, even if the standby restarts earlier', async () => {
     await untilReplayed();
     tell(SMALL);
     const { report } = await leader.until('pg2', (each) => each.settings?.heldBack.length === 1);
@@ -187,14 +188,14 @@ describe('settings of running servers', () => {
     expect(after.settings).to.deep.include({ heldBack: [], refused: null });
   });
 
-  it('runs with the settings from before where PostgreSQL does not start with new ones', async () => {
-    // No page of that size was set aside: only the start itself finds that out.
+  it('rolls back to the previous settings if PostgreSQL fails to start', async () => {
+    // No huge pages are reserved, which only an actual startup detects.
     const huge = { ...SMALL, huge_pages: 'on', work_mem: '7MB' };
     tell(huge);
     await leader.until('pg1', (each) => pendingOf(each).includes('huge_pages'));
     const id = tell(huge, 'pg2');
     await leader.until('pg2', (each) => each.settings?.refused != null);
-    // The leader has seen enough and ends the restart, in the midst of the start.
+    // The leader withdraws the restart request while the server is starting.
     tell(huge);
     const { settings } = (await leader.until('pg2', isDone(id))).report;
     expect(settings?.refused?.reason).to.equal('SettingsRolledBack');
@@ -219,11 +220,11 @@ describe('settings of running servers', () => {
     expect(await pg1.sql('show work_mem')).to.equal('7MB');
   });
 
-  // With its settings from before the standby had a lower limit than its primary, and stayed down.
-  it('runs with the settings from before, and with a limit that the primary has higher by now', async () => {
+  // Regression: after a rollback, the standby had a lower limit than its primary and stayed down.
+  it("keeps the primary's higher limit when rolling back a standby's settings", async () => {
     const more = { ...SMALL, max_connections: '60' };
     await restart('pg1', more);
-    // It has heard of the limit, and replays nothing beyond it.
+    // The standby pauses replay when it reaches the parameter change.
     const pause = 'select pg_get_wal_replay_pause_state()';
     await eventually(async () => expect(await pg2.sql(pause)).to.equal('paused'));
     const { settings } = await restart('pg2', { ...more, huge_pages: 'on' });

@@ -1,6 +1,6 @@
 /**
- * Snapshots of a real PostgreSQL, where `backup.test.ts` does not say enough: on a file system that can
- * clone files, and when the session or the role of the server is lost in the midst.
+ * Covers snapshot cases beyond `backup.test.ts`: file systems with reflinks, and a lost session or
+ * a promotion during the snapshot.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -49,9 +49,9 @@ describe('snapshots', function () {
 
   const binDirectory = findBinDirectory() ?? '';
   let root = '';
-  /** A file system that clones; null where there can be none. */
+  /** The path of a file system with reflinks, or null if none could be mounted. */
   let cloning: string | null = null;
-  /** On another one. */
+  /** A directory on a different file system. */
   let elsewhere = '';
   let primary: BackupServer;
   let standby: BackupServer;
@@ -123,7 +123,7 @@ describe('snapshots', function () {
   const failure = async (effect: Promise<unknown>): Promise<Failure> =>
     await effect.then(
       () => {
-        throw new Error('it should not have worked');
+        throw new Error('expected the operation to fail');
       },
       (error: unknown) => error as Failure,
     );
@@ -133,13 +133,13 @@ describe('snapshots', function () {
     for (const name of ['incoming', 'backups']) {
       expect(readdirSync(join(folder, name)), name).to.deep.equal([]);
     }
-    // PostgreSQL drops it when it has seen that nobody is there any more.
+    // PostgreSQL drops the temporary slot once it notices that the session has ended.
     await until(() => server.sql('select count(*) from pg_replication_slots') === '0');
   };
 
-  it('share their blocks with the data: no room is taken, and every table is as it was', async function () {
+  it('share blocks with the data directory and preserve every table', async function () {
     if (cloning === null) {
-      console.log('      skipped: mkfs.xfs is missing, or nothing may be mounted here');
+      console.log('      skipped: mkfs.xfs is missing or mounting is not permitted');
       this.skip();
     }
     const free = (): number => {
@@ -149,7 +149,7 @@ describe('snapshots', function () {
     };
     const backups = await manager(primary, primary.archive);
     const [before, from] = [free(), Number(primary.sql('select max(id) from written'))];
-    // So slow that reading it would take minutes: what is cloned is not throttled.
+    // Copying would take minutes at this rate, but reflinks are not throttled.
     const taken = await backups.run<CataloguedBackup>({
       kind: 'take',
       order: order({ bytesPerSecondMax: SLOW }),
@@ -157,7 +157,7 @@ describe('snapshots', function () {
     const took = before - free();
     const until = Number(primary.sql('select max(id) from written'));
     expect(taken.bytes).to.be.above(60 * MEGABYTE);
-    // Its WAL is cloned, too; what is written meanwhile is not.
+    // The WAL is reflinked too, but concurrent writes use some disk space.
     expect(took).to.be.below(taken.bytes / 2);
     const { problem } = await backups.run<Verification>({ kind: 'verify', id: taken.id });
     expect(problem).to.equal(null);
@@ -165,7 +165,7 @@ describe('snapshots', function () {
     const copy = await BackupServer.create(cloning, 'copy', binDirectory);
     await backups.run({ kind: 'materialise', id: taken.id, destination: copy.data });
     const wal = readdirSync(join(copy.data, 'pg_wal'));
-    // What is in the archive already is not archived again: the last segment may be half full.
+    // These segments must not be archived again, because the last one may be incomplete.
     expect(readdirSync(join(copy.data, 'pg_wal/archive_status'))).to.deep.equal(
       wal.filter((name) => /^\w{24}$/.test(name)).map((name) => `${name}.done`),
     );
@@ -184,8 +184,8 @@ describe('snapshots', function () {
     await nothingIsLeft(primary, primary.archive);
   });
 
-  // Seen on a Swarm: the checkpoint with which the backup begins ended the slot that was to hold its WAL.
-  it('are taken of a standby whose last checkpoint is further back than slots may hold', async () => {
+  // Regression: the backup's initial checkpoint invalidated the slot that should retain its WAL.
+  it('work on a standby whose last checkpoint is older than max_slot_wal_keep_size allows', async () => {
     standby.sql("alter system set max_slot_wal_keep_size = '32MB'");
     standby.sql('select pg_reload_conf()');
     standby.sql('checkpoint');
@@ -202,7 +202,7 @@ describe('snapshots', function () {
     await nothingIsLeft(standby, elsewhere);
   });
 
-  it('are given up at once when their session is ended, though PostgreSQL goes on', async () => {
+  it('fail immediately if their session is terminated', async () => {
     const backups = await manager(primary, elsewhere);
     const taking = backups.begin({ kind: 'take', order: order({ bytesPerSecondMax: SLOW }) });
     await backups.progress();
@@ -211,11 +211,11 @@ describe('snapshots', function () {
     );
     const { code, message } = await failure(taking.done);
     expect(code, message).to.equal('ConnectionLost');
-    expect(message).to.contain('Nothing was kept');
+    expect(message).to.contain('The incomplete backup was discarded');
     await nothingIsLeft(primary, elsewhere);
   });
 
-  it('are given up at once when their standby becomes primary', async () => {
+  it('fail immediately if the standby is promoted', async () => {
     const backups = await manager(standby, elsewhere);
     const taking = backups.begin({ kind: 'take', order: order({ bytesPerSecondMax: SLOW }) });
     await backups.progress();

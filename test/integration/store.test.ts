@@ -1,4 +1,4 @@
-/** The store against a real Swarm manager: DOCKER_HOST must name one. */
+/** Tests the store against the real Swarm manager that DOCKER_HOST points to. */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { createStore } from '../../src/adapters/swarm/store';
@@ -7,13 +7,13 @@ import { CLUSTER_LABEL } from '../../src/core/names';
 import { type Store } from '../../src/core/ports';
 import { failureOf } from '../support/failure';
 
-describe('the store in Swarm', () => {
+describe('the Swarm store', () => {
   let store: Store;
   const name = `pgswarm.test-${randomBytes(4).toString('hex')}.note`;
 
   before(async function () {
     if (process.env['DOCKER_HOST'] === undefined) {
-      console.log('    skipped: DOCKER_HOST names no Swarm manager');
+      console.log('    skipped: DOCKER_HOST is not set to a Swarm manager');
       this.skip();
     }
     const docker = openDocker();
@@ -26,7 +26,7 @@ describe('the store in Swarm', () => {
     if (left !== null) await store.remove(left);
   });
 
-  it('reads back what it has written, and nothing when there is nothing', async () => {
+  it('reads back written records and returns null for a missing record', async () => {
     expect(await store.read(name)).to.equal(null);
     const made = await store.create(name, { term: 1 });
     expect(await store.read(name)).to.deep.equal(made);
@@ -37,7 +37,7 @@ describe('the store in Swarm', () => {
     expect(await store.read(name)).to.equal(null);
   });
 
-  it('refuses a write on an old version, and a second record of the same name, as stale', async () => {
+  it('rejects an outdated version and a duplicate name as stale', async () => {
     const first = await store.create(name, { term: 1 });
     await store.update(first, { term: 2 });
     expect(await failureOf(store.update(first, { term: 3 }))).to.include({ kind: 'stale' });
@@ -48,7 +48,7 @@ describe('the store in Swarm', () => {
     expect((await store.read(name))?.value).to.deep.equal({ term: 2 });
   });
 
-  it('lets exactly one of many writers through', async () => {
+  it('lets exactly one concurrent writer succeed', async () => {
     const record = await store.create(name, { writer: -1 });
     const writers = Array.from({ length: 20 }, (_, writer) => store.update(record, { writer }));
     const results = await Promise.allSettled(writers);
@@ -57,7 +57,7 @@ describe('the store in Swarm', () => {
     expect((await store.read(name))?.value).to.deep.equal({ writer: winner });
   });
 
-  it('keeps the labels of a record through its changes, and lists it', async () => {
+  it("preserves a record's labels across updates and in listings", async () => {
     const labels = { [CLUSTER_LABEL]: 'orders' };
     const made = await store.create(name, { term: 1 }, labels);
     const changed = await store.update(made, { term: 2 });
@@ -65,14 +65,14 @@ describe('the store in Swarm', () => {
     expect(await store.list()).to.deep.include(changed);
   });
 
-  it('keeps 700 kB, and refuses what Swarm would not take', async () => {
+  it('stores 700 kB and rejects records that are too large for Swarm', async () => {
     const made = await store.create(name, { text: 'x'.repeat(700_000) });
     expect((await store.read<{ text: string }>(name))?.value.text).to.have.length(700_000);
     const tooLarge = await failureOf(store.update(made, { text: 'x'.repeat(900_000) }));
     expect(tooLarge).to.include({ kind: 'refused', code: 'RecordTooLarge' });
   });
 
-  it('treats a record that is gone as stale', async () => {
+  it('treats an update of a deleted record as stale', async () => {
     const made = await store.create(name, { term: 1 });
     await store.remove(made);
     expect(await failureOf(store.update(made, { term: 2 }))).to.include({ kind: 'stale' });

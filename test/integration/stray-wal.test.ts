@@ -1,8 +1,8 @@
 /**
- * Records behind the WAL that a standby has received. When PostgreSQL leaves a timeline it renames
- * segments into the new one, and a walreceiver overwrites only what it receives: behind that stand
- * records of the timeline that was left. The next recovery replayed them, missed what the primary had
- * written there, and by its position the standby was the best candidate of all.
+ * On a timeline switch, PostgreSQL recycles segments into the new timeline. The WAL receiver
+ * overwrites only what it receives, so records from the old timeline can remain after that point.
+ * Regression: recovery replayed those records instead of the primary's, and the standby's LSN made
+ * it look like the best failover candidate.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { forgedRecord } from './support/forged-record';
 import { settingsWith } from './support/told';
 import { describeInTurn } from '../support/turns';
 
-/** Nothing is written but what the test writes. */
+/** These settings disable background activity that would write WAL. */
 const SETTINGS = settingsWith({
   parameters: { shared_buffers: '32MB', autovacuum: 'off', checkpoint_timeout: '1h' },
 });
@@ -49,15 +49,15 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
     await servers.write(1);
     await servers.expectSameRows('pg2');
     expect(servers.leader.last('pg2')?.strayLsn).to.equal(undefined);
-    expect(servers.at('pg2').log).to.include('WAL that the upstream never wrote is cleared');
+    expect(servers.at('pg2').log).to.include('Cleared stale WAL that the upstream never wrote');
   });
 
   for (const kind of ['switch', 'noop'] as const) {
-    it(`is known as diverged once it has replayed it, and is cloned again (${kind})`, async () => {
+    it(`is detected as diverged after replaying that WAL, and is recloned (${kind})`, async () => {
       await servers.expectSameRows('pg2');
       await servers.stop('pg2');
       const strayLsn = forgeRecord(kind);
-      // Nobody is there to compare with: it replays what it finds.
+      // With the primary down, the standby cannot compare its WAL and replays all of it.
       await servers.at('pg1').die();
       servers.tellToFollow('pg2');
       await servers.until('pg2', ({ postgres }) => postgres.state === 'standby');
@@ -74,7 +74,7 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
     });
   }
 
-  /** Puts a record behind the last one of the stopped standby; answers where. */
+  /** Appends a record to the stopped standby's WAL and returns its LSN. */
   function forgeRecord(kind: 'switch' | 'noop'): Lsn {
     const wal = join(servers.at('pg2').volume, 'pgdata/pg_wal');
     const last = readdirSync(wal)
@@ -93,7 +93,7 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
   }
 
   function lastRecordIn(path: string): { readonly start: Lsn; readonly length: number } | null {
-    // It ends with an error where the WAL ends.
+    // pg_waldump always exits with an error at the end of the WAL.
     const { stdout } = spawnSync(join(binDirectory ?? '', 'pg_waldump'), [path], {
       encoding: 'utf8',
     });

@@ -1,4 +1,4 @@
-/** What pgswarm asks of Swarm, and what Swarm makes of it: DOCKER_HOST must name a manager. */
+/** Tests the Swarm adapter against the real manager that DOCKER_HOST points to. */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { deriveSecrets, fingerprints } from '../../src/adapters/keys';
@@ -30,7 +30,7 @@ describe('Swarm', () => {
 
   before(async function () {
     if (process.env['DOCKER_HOST'] === undefined) {
-      console.log('    skipped: DOCKER_HOST names no Swarm manager');
+      console.log('    skipped: DOCKER_HOST is not set to a Swarm manager');
       this.skip();
     }
     docker = openDocker();
@@ -71,14 +71,14 @@ describe('Swarm', () => {
     }
   });
 
-  /** A Docker without the image ran neither the task nor runs the job: there is nothing to remove. */
+  /** Removes the task's volumes. There are none if the daemon lacks the image. */
   async function removeVolumesWhereTheTaskRan(): Promise<void> {
     const { Volumes: left } = (await docker.get('/volumes')) as { Volumes: { Name: string }[] };
     const volumes = left.map(({ Name: name }) => name).filter((name) => name.includes(cluster));
     if (volumes.length === 0) return;
     const { id: nodeId } = (await swarm.observe(cluster)).nodes[0]!;
     const server = 'pg1';
-    // The first is nowhere, as an image that a file names by mistake.
+    // The first image does not exist, which simulates a mistake in the cluster file.
     const images = ['pgswarm:none', 'pgswarm:dev'];
     await swarm.apply({ kind: 'remove-volumes', server, nodeId, images, volumes });
     const { Volumes: after } = (await docker.get('/volumes')) as { Volumes: { Name: string }[] };
@@ -101,7 +101,7 @@ describe('Swarm', () => {
     });
   };
 
-  it('shows its nodes with an address', async () => {
+  it('lists nodes with their addresses', async () => {
     const { nodes } = await swarm.observe(cluster);
     expect(nodes).to.not.be.empty;
     for (const node of nodes) {
@@ -112,12 +112,12 @@ describe('Swarm', () => {
     }
   });
 
-  it('refuses a service whose network and secrets are not there yet, as stale', async () => {
+  it("returns a stale error if a service's network and secrets do not exist yet", async () => {
     const error = await failureOf(swarm.apply({ kind: 'create-service', service }));
     expect(error).to.include({ kind: 'stale', code: 'ReferenceMissing' });
   });
 
-  it('makes the objects of a cluster, and then shows no differences', async () => {
+  it("creates a cluster's objects so that they match the desired state", async () => {
     await swarm.apply({ kind: 'create-network', network: objects.network });
     for (const secret of objects.secrets) await swarm.apply({ kind: 'create-secret', secret });
     await swarm.apply({ kind: 'create-service', service });
@@ -130,7 +130,7 @@ describe('Swarm', () => {
     expect(differencesNow(seen)).to.deep.equal([]);
   });
 
-  it('calls it stale when something is made for a second time', async () => {
+  it('returns a stale error if an object already exists', async () => {
     const again = [
       { kind: 'create-network', network: objects.network },
       { kind: 'create-secret', secret: objects.secrets[0]! },
@@ -141,7 +141,7 @@ describe('Swarm', () => {
     }
   });
 
-  it('does not make a secret under a name that was decided for another value', async () => {
+  it("does not create a secret whose name does not match its value's fingerprint", async () => {
     const secret = { ...objects.secrets[0]!, name: `pgswarm.${cluster}.control.00000000` };
     const error = await failureOf(swarm.apply({ kind: 'create-secret', secret }));
     expect(error).to.include({ kind: 'stale', code: 'StaleSecret' });
@@ -152,12 +152,12 @@ describe('Swarm', () => {
     expect(task.service).to.equal(service.name);
   });
 
-  it('restarts nothing when only a label of the service is put right', async () => {
+  it('does not restart tasks when only a service label changes', async () => {
     const before = (await taskWhere(() => true)).createdAt;
     const label = 'dev.pgswarm.note';
     await update({ ...service.spec, Labels: { ...service.spec.Labels, [label]: 'drift' } });
     expect(differencesNow(await swarm.observe(cluster))).to.deep.equal([
-      `label ${label} not wanted`,
+      `label ${label} not in the spec`,
     ]);
     await update(service.spec);
     const seen = await swarm.observe(cluster);
@@ -167,14 +167,14 @@ describe('Swarm', () => {
     if (!failed) expect(newest.at(-1)).to.equal(before);
   });
 
-  it('refuses an update that was decided on an old version, as stale', async () => {
+  it('returns a stale error for an update based on an old version', async () => {
     const { id, version } = await seenService();
     const step = { kind: 'update-service', service, id, differences: [] } as const;
     const error = await failureOf(swarm.apply({ ...step, version: version - 1 }));
     expect(error).to.include({ kind: 'stale', code: 'StaleVersion' });
   });
 
-  it('says why a task cannot run', async () => {
+  it('reports why a task cannot run', async () => {
     const broken = structuredClone(service.spec) as { TaskTemplate: { Placement: object } };
     broken.TaskTemplate.Placement = { Constraints: ['node.id==nowhere'] };
     await update(broken as unknown as ServiceDesired['spec']);
@@ -182,7 +182,7 @@ describe('Swarm', () => {
     expect(task.error).to.match(/no suitable node/);
   });
 
-  it('announces changes', async () => {
+  it('emits change events', async () => {
     const seen = new Set<string>();
     const announced = new Promise<void>((resolve) => {
       const stop = swarm.watch(({ type, name }) => {
@@ -196,7 +196,7 @@ describe('Swarm', () => {
     await announced;
   });
 
-  it('removes what is gone already without complaint', async () => {
+  it('succeeds when removing a service that no longer exists', async () => {
     const { id, name } = await seenService();
     await swarm.apply({ kind: 'remove-service', id, name });
     await swarm.apply({ kind: 'remove-service', id, name });

@@ -1,6 +1,6 @@
 /**
- * A table of one cluster that follows another one, with the instance managers of both: each side changes its
- * primary, and in the end both have the same rows.
+ * Replicates a table between two clusters with real instance managers. Both clusters switch over,
+ * and must end up with the same rows.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ const app = { database: 'app' };
 
 const servers = ['pg1', 'pg2'] as const;
 
-describe('a table of a cluster that follows another one', function () {
+describe('logical replication between two clusters', function () {
   this.timeout(300_000);
 
   const pairs: Pair[] = [];
@@ -40,7 +40,8 @@ describe('a table of a cluster that follows another one', function () {
     const pair = new Pair(findBinDirectory() ?? '', settingsWith({ parameters, ...more }));
     pairs.push(pair);
     await pair.start();
-    // As Docker places it; the instance runs as another user than this test.
+    // Make the secret world-readable, as Docker does, because the instance runs as a different
+    // user.
     for (const name of servers) {
       writeFileSync(join(pair.server(name).home, 'secrets', file), PASSWORD, { mode: 0o644 });
     }
@@ -97,13 +98,13 @@ describe('a table of a cluster that follows another one', function () {
     for (const pair of pairs) await pair.end();
   });
 
-  it('is copied when the publication is there, and followed', async () => {
+  it('copies the table once it is published, then replicates changes', async () => {
     await untilReported((problem) => problem === null);
     await insert(1001, 1100);
     await areSame();
   });
 
-  it('is followed by the next primary of the subscriber', async () => {
+  it('continues after a switchover of the subscriber', async () => {
     await subscriber.switchover();
     await insert(1101, 1200);
     await areSame();
@@ -111,17 +112,17 @@ describe('a table of a cluster that follows another one', function () {
     expect(logical?.subscriptions[0]).to.include({ tables: 1, copied: 1, errors: 0 });
   });
 
-  it('is followed on the next primary of the publisher, or copied again as is said there', async () => {
+  it('continues after a switchover of the publisher, or reports how to resynchronize', async () => {
     await publisher.switchover();
     await insert(1201, 1300);
-    // The slot is there, and all goes on, or the status says that it is not.
+    // Either the slot survived and replication continues, or the report shows that it is missing.
     const problem = await eventually(async () => {
       const { report } = await subscriber.leader.until(subscriber.primaryName, () => true);
       const said = report.logical?.subscriptions[0]?.problem ?? null;
-      if (said?.includes(' is gone on the publisher') !== true) await haveSame();
+      if (said?.includes(' no longer exists on the publisher') !== true) await haveSame();
       return said ?? '';
     });
-    const [, statements] = /TRUNCATE them first, and then: (.*)\. pgswarm/.exec(problem) ?? [];
+    const [, statements] = /TRUNCATE them first, then run: (.*)\. pgswarm/.exec(problem) ?? [];
     if (statements !== undefined) {
       await subscriber.primary.sql(`truncate orders; ${statements}`, app);
     }

@@ -1,4 +1,4 @@
-/** Single tables that follow another PostgreSQL: publications and subscriptions of the spec, with two servers. */
+/** Tests the spec's publications and subscriptions with two PostgreSQL servers. */
 import {
   appendFileSync,
   mkdtempSync,
@@ -46,7 +46,7 @@ const publication = (more: Partial<PublicationSpec> = {}): PublicationSpec => ({
   ...more,
 });
 
-describe('tables that follow another PostgreSQL', function () {
+describe('declared publications and subscriptions', function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();
@@ -78,7 +78,7 @@ describe('tables that follow another PostgreSQL', function () {
   const publish = async (...wanted: readonly PublicationSpec[]): Promise<PublicationsOutcome> =>
     await ensurePublications(publisher.address, wanted);
 
-  /** What the workers of a subscription have failed with, out of the subscriber's log. */
+  /** Reads the error of a subscription's workers from the subscriber's log. */
   const wordsOf = (subscription: string): string | null => {
     const words = new SubscriptionWords();
     const log = readFileSync(join(subscriber.directory, 'log/postgresql.log'), 'utf8');
@@ -90,7 +90,7 @@ describe('tables that follow another PostgreSQL', function () {
   const subscribe = async (...subscriptions: SubscriptionSpec[]): Promise<SubscriptionsOutcome> => {
     const passwordOf = (secret: string): string | null => (secret === 'copy' ? PASSWORD : null);
     const wanted = { subscriptions, isSynchronous: false, passwordOf, wordsOf };
-    // This test may run as root, and PostgreSQL reads none but its own user's.
+    // The test may run as root, but the password files must belong to PostgreSQL's user.
     await keepPasswords(place, wanted);
     readdirSync(passwords).forEach((name) => own(join(passwords, name)));
     return await ensureSubscriptions(place, wanted);
@@ -138,15 +138,17 @@ describe('tables that follow another PostgreSQL', function () {
     rmSync(passwords, { recursive: true, force: true });
   });
 
-  it('wait for the publication, and for the table', async () => {
+  it('wait until the publication and the table exist', async () => {
     expect(await problemOf(sales)).to.equal('the publisher has no publication sales');
     expect(await publish(publication())).to.deep.include({ problems: [] });
     expect((await publish(publication())).done).to.deep.equal([]);
-    expect(await problemOf(sales)).to.match(/has no table "public"."orders": create it as it is/);
+    expect(await problemOf(sales)).to.match(
+      /has no table "public"."orders"\. Create each missing table/,
+    );
     expect(slots()).to.equal('0');
   });
 
-  it('are copied, and follow', async () => {
+  it('copy existing rows and replicate changes', async () => {
     subscriber.sql(TABLES);
     const { done, subscriptions } = await subscribe(sales);
     expect(done)
@@ -175,11 +177,13 @@ describe('tables that follow another PostgreSQL', function () {
     }
   });
 
-  it('take over a table that the publication gets, unless its rows would be there twice', async () => {
+  it('pick up a newly published table unless that would duplicate rows', async () => {
     publisher.sql("insert into notes values ('one')");
     subscriber.sql("insert into notes values ('one')");
     await publish(publication({ tables: ['public.notes', 'public.orders'] }));
-    expect(await problemOf(sales)).to.match(/there are rows in "public"."notes", which has no/);
+    expect(await problemOf(sales)).to.match(
+      /table "public"."notes" in database postgres is not empty and has no primary key/,
+    );
     subscriber.sql('truncate notes');
     expect((await subscribe(sales)).done).to.deep.equal([
       'alter subscription "sales" refresh publication',
@@ -187,15 +191,15 @@ describe('tables that follow another PostgreSQL', function () {
     await until(() => rowsOf(subscriber, 'notes') === '(one)');
   });
 
-  it('do not follow their own server', async () => {
+  it('do not subscribe to their own server', async () => {
     subscriber.sql(`create publication own for table notes; ${ROLE}`);
     const hosts = [`127.0.0.1:${subscriber.address.port}`];
     const own = { ...sales, name: 'own', publications: ['own'], from: { ...sales.from, hosts } };
     const { subscriptions } = await subscribe(sales, own);
-    expect(subscriptions[1]?.problem).to.match(/^the publisher is this cluster itself/);
+    expect(subscriptions[1]?.problem).to.match(/^a cluster cannot subscribe to itself/);
   });
 
-  it("say what a change is refused with, in PostgreSQL's words", async () => {
+  it("report PostgreSQL's error when a change cannot be applied", async () => {
     subscriber.sql("insert into orders values (5, 'mine')");
     publisher.sql("insert into orders values (5, 'theirs')");
     await eventually(async () => {
@@ -210,7 +214,7 @@ describe('tables that follow another PostgreSQL', function () {
     await areSame();
   });
 
-  it('leave alone what a person has made', async () => {
+  it('leave manually created objects unchanged', async () => {
     publisher.sql('create publication theirs for table notes');
     subscriber.sql(
       "create subscription theirs connection 'dbname=postgres' publication theirs with (connect = false, slot_name = none)",
@@ -220,35 +224,39 @@ describe('tables that follow another PostgreSQL', function () {
     const all = "select string_agg(subname, ' ' order by subname) from pg_subscription";
     expect(subscriber.sql(all)).to.equal('sales theirs');
     const { subscriptions } = await subscribe(sales, { ...sales, name: 'theirs' });
-    expect(subscriptions[1]?.problem).to.match(/^it was made by hand/);
+    expect(subscriptions[1]?.problem).to.match(/^the existing subscription was created manually/);
     expect(subscriber.sql(all)).to.equal('sales theirs');
     expect(publisher.sql("select count(*) from pg_publication where pubname = 'theirs'")).to.equal(
       '1',
     );
   });
 
-  it('say that a slot is gone, and are dropped without it', async () => {
+  it('report a missing slot and can be dropped without it', async () => {
     const slot = slotOf(place, sales);
     subscriber.sql('alter subscription sales disable');
     await until(() => publisher.sql(`${FREE} and slot_name = '${slot}'`) === '1');
     publisher.sql(`select pg_drop_replication_slot('${slot}')`);
-    expect(await problemOf(sales)).to.match(/^somebody has disabled it: ALTER SUBSCRIPTION/);
+    expect(await problemOf(sales)).to.match(
+      /^the subscription is disabled\. To enable it, run: ALTER SUBSCRIPTION/,
+    );
     subscriber.sql('alter subscription sales enable');
     expect(await problemOf(sales)).to.match(
-      /^its slot \S+ is gone on the publisher, and changes are/,
+      /^replication slot \S+ no longer exists on the publisher, so the subscriber has missed changes/,
     );
     expect((await subscribe()).problems).to.deep.equal([]);
     expect(subscriber.sql('select subname from pg_subscription')).to.equal('theirs');
   });
 
-  it('are dropped with their slot, or say that they cannot be', async () => {
+  it('are dropped together with their slot, or report why that failed', async () => {
     subscriber.sql('truncate orders, notes');
     expect((await subscribe(sales)).done).to.have.length(1);
     await areSame();
     expect(slots()).to.equal('1');
     publisher.sql("alter role copy password 'another'");
     const [problem] = (await subscribe()).problems;
-    expect(problem).to.match(/^dropping the subscription sales, .*password authentication failed/s);
+    expect(problem).to.match(
+      /^could not drop subscription sales, .*password authentication failed/s,
+    );
     expect(problem).to.include('DROP SUBSCRIPTION').and.not.to.include('a:b');
     publisher.sql(`alter role copy password '${PASSWORD.replaceAll("'", "''")}'`);
     expect((await subscribe()).problems).to.deep.equal([]);

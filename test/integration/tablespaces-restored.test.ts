@@ -1,4 +1,7 @@
-/** Tablespaces in chains of backups, in a restore that meets directories which are gone, and in a new cluster. */
+/**
+ * Tests tablespaces in incremental backups, in restores with missing directories, and in new
+ * clusters.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -72,7 +75,7 @@ describeInTurn(4, 'restored tablespaces', function () {
   };
 
   for (const format of ['tar', 'plain'] as const) {
-    it(`are whole in an increment upon a backup (${format})`, async () => {
+    it(`are complete in an incremental backup (${format})`, async () => {
       const full = await backUp(format, null);
       await createTablespace(`new_${format}`);
       await sql(`create table t_${format} tablespace new_${format} as select 7 as n`);
@@ -98,7 +101,7 @@ describeInTurn(4, 'restored tablespaces', function () {
     });
   }
 
-  it('whose directory is gone by now are made again when a restore meets them', async () => {
+  it('are recreated during replay if their directory no longer exists', async () => {
     await createTablespace('gone');
     await sql('create table lost tablespace gone as select generate_series(1, 100) n');
     await sql("select pg_create_restore_point('with-lost')");
@@ -121,7 +124,7 @@ describeInTurn(4, 'restored tablespaces', function () {
     expect(await sql('select count(*) from numbers_old')).to.equal('5000');
   });
 
-  it('are where they belong in a new cluster from the archive', async () => {
+  it('have their original locations in a new cluster restored from the archive', async () => {
     await createTablespace('young');
     await sql('create table numbers_young tablespace young as select generate_series(1, 300) n');
     await archived();

@@ -1,7 +1,7 @@
 /**
- * Tablespaces with PostgreSQL: they have the same rows on every server and in every copy, and no copy
- * touches those of the server beside it. Each server sees its volume where all the others see theirs, as
- * in containers: the WAL says where a tablespace is.
+ * Tablespaces must have the same rows on every server and in every restored copy, and a copy must
+ * never modify the running server's tablespaces. The WAL contains absolute paths, so all servers
+ * mount their volumes at the same path, as containers do.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -45,7 +45,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
   const primary = async (text: string): Promise<string> =>
     await servers.at(servers.primary).sql(text);
 
-  /** As the manual of pgswarm says it. */
+  /** Creates a tablespace as described in the pgswarm manual. */
   async function createTablespace(name: string): Promise<void> {
     const location = `${DATA_PATH}/tablespaces/${name}`;
     await primary(`copy (select) to program 'cat; mkdir -p ${location}'`);
@@ -77,7 +77,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
   const filesAt = (name: Name, tablespace: string): readonly string[] =>
     readdirSync(join(servers.at(name).volume, 'tablespaces', tablespace));
 
-  it('are made on a running standby that does not have the directory', async () => {
+  it('are created on a running standby that lacks the directory', async () => {
     for (const name of ['fast', 'second', 'third', 'fourth']) await createTablespace(name);
     await write('price', 'fast', 20_000);
     await expectSame('pg2', 'price');
@@ -87,7 +87,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await servers.until('pg2', (report) => isStreaming(report) && report.problem === null);
   });
 
-  /** pg2 was being rewound when it ended: nobody knows what its data is. */
+  /** Forces a reclone of pg2 by simulating an interrupted rewind. */
   async function cloneAgain(): Promise<void> {
     await servers.stop('pg2');
     servers.at('pg2').place('rewinding', 'test\n');
@@ -97,7 +97,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await expectSame('pg2', 'price');
   }
 
-  it('come along when a server is cloned again, and leave nothing of the old copy', async () => {
+  it('are copied by a reclone, which removes the old files', async () => {
     await cloneAgain();
     const link = "select pg_tablespace_location(oid) from pg_tablespace where spcname = 'fast'";
     expect(await servers.at('pg2').sql(link)).to.equal(`${DATA_PATH}/tablespaces/fast`);
@@ -108,8 +108,8 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await expectSame('pg2', 'price');
   });
 
-  it('that the catalogue does not know keep no server from being cloned again', async () => {
-    // As after a restore to a moment right before CREATE TABLESPACE was committed.
+  it('do not prevent a reclone if they are missing from the catalog', async () => {
+    // Simulate a restore to just before CREATE TABLESPACE committed.
     const half = `${DATA_PATH}/tablespaces/half`;
     const make = `mkdir -p ${half}/PG_17_0 && ln -s ${half} pg_tblspc/99999`;
     const onBoth = async (command: string): Promise<void> => {
@@ -122,7 +122,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await onBoth(`rm -rf pg_tblspc/99999 ${half}`);
   });
 
-  it('made by the new primary come to the old one with a rewind', async () => {
+  it('are copied from the new primary to the old primary by a rewind', async () => {
     await servers.at('pg1').sql('checkpoint');
     await servers.stop('pg2');
     await primary("insert into price values (0, 'lost')");
@@ -136,7 +136,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await expectSame('pg1', 'price');
   });
 
-  it('elsewhere end a standby with the reason, until it has the directory', async () => {
+  it('outside the data volume stop a standby with an error until the directory exists', async () => {
     const elsewhere = '/tmp/pgswarm-elsewhere';
     await servers.stop('pg1');
     await primary(`copy (select) to program 'cat; mkdir -p ${elsewhere}'`);
@@ -211,7 +211,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     return order;
   }
 
-  it('are made by WAL without their places, which is else the same to pg_waldump', async () => {
+  it('can have their locations removed from the WAL without affecting other records', async () => {
     await createTablespace('fast4');
     const file = await primary('select pg_walfile_name(pg_current_wal_insert_lsn())');
     const folder = join(servers.at(servers.primary).home, 'wal');
@@ -241,11 +241,11 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
   });
 
   for (const { name, order } of [
-    { name: 'a packed base backup', order: { format: 'tar' } },
+    { name: 'a tar base backup', order: { format: 'tar' } },
     { name: 'a plain base backup', order: { format: 'plain', compression: 'none' } },
     { name: 'a snapshot', order: { method: 'snapshot', format: 'plain', compression: 'none' } },
   ] as const) {
-    it(`are in ${name}, and come back from it`, async () => {
+    it(`are restored from ${name}`, async () => {
       const own = `in_${order.method ?? 'base'}_${order.format}`;
       await createTablespace(own);
       await write(own, own, 2000);
@@ -259,7 +259,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     });
   }
 
-  it('that are new since the backup are untouched by a preview, and by a restore that is undone', async () => {
+  it('created after the backup are not modified by a preview or an undone restore', async () => {
     await createTablespace('fast3');
     await primary('create table price3 (n int, v text) tablespace fast3');
     await primary("insert into price3 select g, 'monday' from generate_series(1, 20000) g");
@@ -283,7 +283,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await expectSame(standby(), 'price3');
   });
 
-  it('are in an accepted restore, and everything goes on from there', async () => {
+  it('remain usable after a restore is accepted', async () => {
     const { id } = await restore(named('before-tuesday'));
     servers.leader.nextTerm();
     servers.tell({}, { accepted: id });

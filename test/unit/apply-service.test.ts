@@ -13,16 +13,16 @@ import { serviceSpec } from '../support/swarm-objects';
 
 const ROTATED = { Name: 'json-file', Options: { 'max-size': '20m', 'max-file': '5' } };
 
-describe('a service that is written', () => {
+describe('creating and updating a service', () => {
   let server: Server;
   let docker: Docker;
   let driver: string;
   let seen: ServiceSpecDesired;
   let written: ServiceSpecDesired;
-  /** Header X-Registry-Auth. */
+  /** The X-Registry-Auth header of the last write. */
   let sent: string | undefined;
 
-  /** As much of a manager as a service needs: names are ids, and the rest is as it was made. */
+  /** Starts a minimal fake Swarm manager that uses names as IDs and records each write. */
   before(async () => {
     const named = (url: string): string =>
       (JSON.parse(new URL(url, 'http://x').searchParams.get('filters')!) as { name: string[] })
@@ -66,7 +66,7 @@ describe('a service that is written', () => {
     );
   };
 
-  it('needs a certificate that is there', async () => {
+  it('fails if a referenced secret does not exist', async () => {
     const spec = serviceSpec();
     const container = { ...spec.TaskTemplate.ContainerSpec, Secrets: [{ SecretName: 'nothing' }] };
     const task = { ...spec.TaskTemplate, ContainerSpec: container };
@@ -75,7 +75,7 @@ describe('a service that is written', () => {
     expect(failure.message).to.include('docker secret create nothing');
   });
 
-  it('has a bounded log when it is new, unless the machines’ logs go elsewhere', async () => {
+  it('enables log rotation for a new service unless the daemon uses a different log driver', async () => {
     await create(serviceSpec());
     expect(written.TaskTemplate.LogDriver).to.deep.equal(ROTATED);
     driver = 'journald';
@@ -83,7 +83,7 @@ describe('a service that is written', () => {
     expect(written.TaskTemplate).not.to.have.property('LogDriver');
   });
 
-  it('keeps what a person has set, and gets the bounded log with its next container', async () => {
+  it('preserves user settings and enables log rotation when the container is replaced', async () => {
     const own = serviceSpec();
     const Resources = { Limits: { MemoryBytes: 5 } };
     seen = { ...own, TaskTemplate: { ...own.TaskTemplate, Resources } };
@@ -92,7 +92,7 @@ describe('a service that is written', () => {
     expect(written.TaskTemplate).to.deep.include({ Resources, LogDriver: ROTATED });
   });
 
-  it('gets no new container for a label', async () => {
+  it('does not replace the container for a label change', async () => {
     const own = serviceSpec();
     seen = { ...own, Labels: { ...own.Labels, 'dev.pgswarm.server': 'pg9' } };
     await update(own);
@@ -100,7 +100,7 @@ describe('a service that is written', () => {
     expect(written.TaskTemplate).not.to.have.property('LogDriver');
   });
 
-  it('is sent with the login for the registry of its image, and with no other', async () => {
+  it("sends only the credentials for the image's registry", async () => {
     await create(serviceSpec({ image: 'r.example.com/pg:1' }));
     expect(sent).to.equal('login');
     await create(serviceSpec({ image: 'pgswarm:1' }));
@@ -110,7 +110,7 @@ describe('a service that is written', () => {
     expect(sent).to.equal('login');
   });
 
-  it('keeps the login that Swarm has for it, but not for another registry', async () => {
+  it('keeps the credentials stored in Swarm unless the registry changes', async () => {
     seen = serviceSpec({ image: 's.example.com/pg:1' });
     await update(serviceSpec({ image: 's.example.com/pg:2' }));
     expect(sent).to.equal(undefined);

@@ -10,7 +10,7 @@ import { authorityOf, writeCertificate } from '../../src/adapters/tls/certificat
 
 const secret = Buffer.from('the key of the cluster');
 
-describe('certificates of a cluster', () => {
+describe('cluster certificates', () => {
   let place: string;
   beforeEach(() => {
     place = mkdtempSync(join(tmpdir(), 'pgswarm-tls-'));
@@ -23,7 +23,7 @@ describe('certificates of a cluster', () => {
   ): ReturnType<typeof writeCertificate> =>
     await writeCertificate({ cluster: 'orders', secret, directory: join(place, folder), names });
 
-  it('are for the names and addresses of a server, and its key is nobody else’s', async () => {
+  it("cover the server's names and addresses, with a key that only the owner can read", async () => {
     const { certificate, key } = await make('a', 'pg1', 'n1.example.com', '192.0.2.1');
     const leaf = new X509Certificate(readFileSync(certificate));
     expect(leaf.checkHost('n1.example.com')).to.equal('n1.example.com');
@@ -32,7 +32,7 @@ describe('certificates of a cluster', () => {
     expect(statSync(key).mode & 0o777).to.equal(0o600);
   });
 
-  it('are trusted by whoever has the authority from anywhere in the cluster', async () => {
+  it('can be verified with a CA certificate generated anywhere in the cluster', async () => {
     const { certificate, key } = await make('a', 'pg1', 'localhost');
     await make('b', 'pg2');
     const ca = await authorityOf({ cluster: 'orders', secret, directory: join(place, 'c') });

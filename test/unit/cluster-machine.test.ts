@@ -7,7 +7,7 @@ import {
   type Done,
 } from '../../src/operator/cluster/cluster-machine';
 
-/** A loop that writes down what is asked of it, and fails when it is told to. */
+/** A fake control loop that records its calls and fails on demand. */
 class Recorder implements ClusterLoop {
   readonly calls: string[] = [];
   stepsLeft = 0;
@@ -37,7 +37,7 @@ class Recorder implements ClusterLoop {
   }
 }
 
-describe('the loop of a cluster', () => {
+describe('the cluster control loop', () => {
   let loop: Recorder;
   let clock: SimulatedClock;
   let actor: Actor<ReturnType<typeof clusterMachine>>;
@@ -52,7 +52,7 @@ describe('the loop of a cluster', () => {
   const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   const asked = (): string => loop.calls.splice(0).join(' ');
 
-  it('looks again after every step, and rests when there is none', async () => {
+  it('observes again after each step and becomes idle when no steps remain', async () => {
     loop.stepsLeft = 2;
     actor.start();
     await settled();
@@ -60,7 +60,7 @@ describe('the loop of a cluster', () => {
     expect(actor.getSnapshot().value).to.equal('resting');
   });
 
-  it('survives that nothing can be decided, and tries again', async () => {
+  it('retries if deciding throws an exception', async () => {
     loop.isConfused = true;
     actor.start();
     await settled();
@@ -73,7 +73,7 @@ describe('the loop of a cluster', () => {
     expect(actor.getSnapshot().value).to.equal('resting');
   });
 
-  it('looks again after a rest, or at once when something has happened', async () => {
+  it('observes again after the idle interval, or immediately on an event', async () => {
     actor.start();
     await settled();
     asked();
@@ -88,14 +88,14 @@ describe('the loop of a cluster', () => {
     expect(asked()).to.equal('observe decide');
   });
 
-  it('does not forget an event that came while it was busy', async () => {
+  it('handles an event that arrived while it was busy', async () => {
     actor.start();
     actor.send({ type: 'LOOK' });
     await settled();
     expect(asked()).to.equal('observe decide observe decide');
   });
 
-  it('waits longer after each failure, and never in a hot loop', async () => {
+  it('backs off exponentially after failures', async () => {
     loop.stepsLeft = 1;
     loop.failure = 'refused';
     actor.start();
@@ -119,7 +119,7 @@ describe('the loop of a cluster', () => {
     expect(waits).to.deep.equal([500, 1000, 2000, 4000, 8000, 10000]);
   });
 
-  it('looks at once when the world has moved, but not for ever', async () => {
+  it('retries stale errors immediately, up to a limit', async () => {
     loop.stepsLeft = 1;
     loop.failure = 'stale';
     actor.start();

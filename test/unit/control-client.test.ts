@@ -23,7 +23,7 @@ type Behaviour =
   | { readonly kind: 'lead'; readonly after: Promise<unknown> }
   | { readonly kind: 'silent' };
 
-/** An operator that behaves as told, and counts what it is asked. */
+/** A fake operator with configurable behaviour that counts its requests. */
 class FakeOperator {
   asked = 0;
   behaviour: Behaviour;
@@ -80,10 +80,10 @@ class FakeOperator {
   }
 }
 
-describe('the line to the leader', () => {
+describe('the control client', () => {
   let operators: FakeOperator[] = [];
   let client: ControlClient;
-  /** Short only where somebody is silent: the machine may have other things to do. */
+  /** The timeout is long by default, to tolerate a busy machine. Tests of timeouts shorten it. */
   let othersMs: number;
 
   beforeEach(() => {
@@ -118,18 +118,18 @@ describe('the line to the leader', () => {
   const lead: Behaviour = { kind: 'lead' };
   const follow: Behaviour = { kind: 'follow', leader: () => null };
 
-  it('finds the one that leads among all', async () => {
+  it('finds the leader among the operators', async () => {
     const [, leader] = await among(follow, lead, { kind: 'fail' });
     expect(await answeredBy()).to.have.property('by', leader!.endpoint);
   });
 
-  it('stays with it afterwards', async () => {
+  it('sends later heartbeats only to the leader', async () => {
     const [other, leader] = await among(follow, lead);
     for (let beat = 0; beat < 3; beat += 1) await client.beat(REPORT);
     expect([other!.asked, leader!.asked]).to.deep.equal([1, 3]);
   });
 
-  it('names the very assignment by its digest', async () => {
+  it('computes a stable digest of the assignment', async () => {
     await among(lead);
     const [first, second] = [await client.beat(REPORT), await client.beat(REPORT)];
     expect(first.digest)
@@ -137,14 +137,14 @@ describe('the line to the leader', () => {
       .and.to.equal(second.digest);
   });
 
-  it('asks the leader that it is told of, though nobody knew of it', async () => {
+  it('follows a redirect to a previously unknown leader', async () => {
     const leader = await new FakeOperator(lead).listen();
     await among({ kind: 'follow', leader: () => leader.endpoint });
     operators.push(leader);
     expect(await answeredBy()).to.have.property('by', leader.endpoint);
   });
 
-  it('finds the next leader when the last one follows now', async () => {
+  it('finds the new leader after the previous leader steps down', async () => {
     const [first, second] = await among(lead, follow);
     await client.beat(REPORT);
     first!.behaviour = { kind: 'follow', leader: () => second!.endpoint };
@@ -152,16 +152,16 @@ describe('the line to the leader', () => {
     expect(await answeredBy()).to.have.property('by', second!.endpoint);
   });
 
-  it('does not go round in circles among followers', async () => {
+  it('does not follow a redirect loop', async () => {
     const [first, second] = await among(lead, follow);
     await client.beat(REPORT);
     first!.behaviour = { kind: 'follow', leader: () => second!.endpoint };
     second!.behaviour = { kind: 'follow', leader: () => first!.endpoint };
-    expect(await failure()).to.include('does not lead');
+    expect(await failure()).to.include('is not the leading operator');
     expect(first!.asked + second!.asked).to.be.lessThan(10);
   });
 
-  it('finds the next leader when the last one is silent', async () => {
+  it('finds the new leader when the previous leader stops responding', async () => {
     othersMs = 500;
     const [first, second] = await among(lead, follow);
     await client.beat(REPORT);
@@ -170,7 +170,7 @@ describe('the line to the leader', () => {
     expect(await answeredBy()).to.have.property('by', second!.endpoint);
   });
 
-  it('takes the answer of a leader that is only slow, whoever was asked meanwhile', async () => {
+  it("accepts a slow leader's response after contacting other operators", async () => {
     othersMs = 200;
     const [leader, other] = await among(lead, follow);
     await client.beat(REPORT);
@@ -183,7 +183,7 @@ describe('the line to the leader', () => {
     expect(leader!.asked - askedBefore).to.equal(1);
   });
 
-  it('finds the next leader when the last one is gone', async () => {
+  it('finds the new leader when the previous leader is down', async () => {
     const [first, second] = await among(lead, follow);
     await client.beat(REPORT);
     first!.close();
@@ -191,22 +191,22 @@ describe('the line to the leader', () => {
     expect(await answeredBy()).to.have.property('by', second!.endpoint);
   });
 
-  it('does not wait for a silent one to hear the leader', async () => {
+  it('is not delayed by an unresponsive follower', async () => {
     const [, leader] = await among({ kind: 'silent' }, lead);
     const beganAtMs = performance.now();
     expect(await answeredBy()).to.have.property('by', leader!.endpoint);
     expect(performance.now() - beganAtMs).to.be.lessThan(othersMs);
   });
 
-  it('believes no answer that was signed with another key', async () => {
+  it('rejects a response signed with a different key', async () => {
     await among({ kind: 'forge' });
     expect(await failure()).to.include('without a valid signature');
   });
 
-  it('says why nobody answers', async () => {
+  it("reports each operator's error if all requests fail", async () => {
     othersMs = 500;
     await among({ kind: 'fail' }, { kind: 'silent' });
-    expect(await failure()).to.match(/answered 500.*; .*(timeout|abort)/is);
+    expect(await failure()).to.match(/returned HTTP 500.*; .*(timeout|abort)/is);
   });
 
   it('cannot watch before a leader is known', async () => {
@@ -214,11 +214,11 @@ describe('the line to the leader', () => {
     const question = { cluster: 'orders', server: 'pg1', bootId: 'b', digest: 'd' };
     const watching = client.watch(question, new AbortController().signal);
     expect(await watching.catch((error: unknown) => (error as Error).message)).to.include(
-      'no leader',
+      'leading operator is not known',
     );
   });
 
-  it('watches the leader until it answers, or the watch is ended', async () => {
+  it('watches until the leader responds or the watch is aborted', async () => {
     const [leader] = await among(lead);
     await client.beat(REPORT);
     const question = { cluster: 'orders', server: 'pg1', bootId: 'b', digest: 'd' };

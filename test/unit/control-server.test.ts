@@ -56,11 +56,11 @@ const routes: readonly Route[] = [
   },
 ];
 
-describe('the operator’s API on the control network', () => {
+describe("the operator's control API", () => {
   let server: Server;
   let endpoint: { host: string; port: number };
   let isLeading: boolean;
-  /** Whether the keys can be had without asking the store. */
+  /** Whether the keys are available without a store lookup. */
   let isKnown: boolean;
   let reports: Report[];
   let watch: { server: string; digest: string; signal: AbortSignal } | null;
@@ -113,14 +113,14 @@ describe('the operator’s API on the control network', () => {
     timeoutMs: 2_000,
   });
 
-  it('answers a report with the assignment, signed', async () => {
+  it('responds to a report with a signed assignment', async () => {
     const answer = await as('orders', ordersKey).ask(endpoint, ask('/v1/heartbeat', report));
     expect(answer.status).to.equal(200);
     expect(JSON.parse(answer.body)).to.deep.equal(assignment);
     expect(reports).to.deep.equal([report]);
   });
 
-  it('says who leads when it does not', async () => {
+  it('redirects to the leader if this operator is a follower', async () => {
     isLeading = false;
     for (const path of ['/v1/heartbeat', '/v1/watch']) {
       const answer = await as('orders', ordersKey).ask(endpoint, ask(path, report));
@@ -128,7 +128,7 @@ describe('the operator’s API on the control network', () => {
     }
   });
 
-  it('keeps a watch until the assignment has changed', async () => {
+  it('holds a watch open until the assignment changes', async () => {
     const question = { ...report, digest: 'd' };
     const asked = as('orders', ordersKey).ask(endpoint, ask('/v1/watch', question));
     await until(() => watch !== null);
@@ -137,7 +137,7 @@ describe('the operator’s API on the control network', () => {
     expect(await asked).to.deep.include({ status: 200, body: '{}' });
   });
 
-  it('answers a watch with the new assignment where it has one', async () => {
+  it('responds to a watch with the new assignment if available', async () => {
     const question = { ...report, digest: 'd' };
     const asked = as('orders', ordersKey).ask(endpoint, ask('/v1/watch', question));
     await until(() => watch !== null);
@@ -145,7 +145,7 @@ describe('the operator’s API on the control network', () => {
     expect(JSON.parse((await asked).body)).to.deep.equal({ assignment: { term: 7 } });
   });
 
-  it('forgets a watch whose instance is gone', async () => {
+  it('cancels a watch when the instance manager disconnects', async () => {
     const gone = new AbortController();
     const question = { ...ask('/v1/watch', report), signal: gone.signal };
     const asked = as('orders', ordersKey).ask(endpoint, question);
@@ -155,23 +155,43 @@ describe('the operator’s API on the control network', () => {
     await until(() => watch?.signal.aborted === true);
   });
 
-  it('does not let one cluster’s key speak for another cluster', async () => {
+  it("rejects a report signed with a different cluster's key", async () => {
     const answer = await as('invoices', invoicesKey).ask(endpoint, ask('/v1/heartbeat', report));
     expect(answer.status).to.equal(400);
     expect(reports).to.deep.equal([]);
   });
 
   const forgeries = [
-    { name: 'of a cluster that it does not know', cluster: 'nobody', key: ordersKey, change: {} },
-    { name: 'with another key', cluster: 'orders', key: invoicesKey, change: {} },
-    { name: 'for another path', cluster: 'orders', key: ordersKey, change: { path: '/v1/watch' } },
-    { name: 'for another body', cluster: 'orders', key: ordersKey, change: { body: '{}' } },
-    { name: 'for another method', cluster: 'orders', key: ordersKey, change: { method: 'PUT' } },
-    { name: 'for another nonce', cluster: 'orders', key: ordersKey, change: { nonce: 'other' } },
+    { name: 'signed for an unknown cluster', cluster: 'nobody', key: ordersKey, change: {} },
+    { name: 'signed with a different key', cluster: 'orders', key: invoicesKey, change: {} },
+    {
+      name: 'signed for a different path',
+      cluster: 'orders',
+      key: ordersKey,
+      change: { path: '/v1/watch' },
+    },
+    {
+      name: 'signed for a different body',
+      cluster: 'orders',
+      key: ordersKey,
+      change: { body: '{}' },
+    },
+    {
+      name: 'signed for a different method',
+      cluster: 'orders',
+      key: ordersKey,
+      change: { method: 'PUT' },
+    },
+    {
+      name: 'signed for a different nonce',
+      cluster: 'orders',
+      key: ordersKey,
+      change: { nonce: 'other' },
+    },
     { name: 'without a signature', cluster: 'orders', key: null, change: {} },
   ];
   for (const { name, cluster, key, change: forged } of forgeries) {
-    it(`refuses a request signed ${name}, and says nothing more`, async () => {
+    it(`rejects a request ${name} and reveals no details`, async () => {
       const signed = {
         method: 'POST',
         path: '/v1/heartbeat',
@@ -186,7 +206,7 @@ describe('the operator’s API on the control network', () => {
       expect(answer.status).to.equal(401);
       expect(JSON.parse(answer.body)).to.deep.equal({
         code: 'NotSigned',
-        message: 'The request is not signed with the key of its cluster.',
+        message: "The request is not signed with the cluster's key.",
       });
       expect(answer.signature).to.equal(undefined);
       expect(reports).to.deep.equal([]);
@@ -203,7 +223,7 @@ describe('the operator’s API on the control network', () => {
 
   for (const [name, headers] of [
     ['an unknown cluster', { [CLUSTER_HEADER]: 'nobody', [SIGNATURE_HEADER]: 'x' }],
-    ['nobody', { [CLUSTER_HEADER]: 'orders' }],
+    ['a client without a signature', { [CLUSTER_HEADER]: 'orders' }],
   ] as const) {
     it(`does not wait for the body of a request from ${name}`, async () => {
       const length = { 'content-length': 1000, [NONCE_HEADER]: 'n' };
@@ -221,7 +241,7 @@ describe('the operator’s API on the control network', () => {
     });
   }
 
-  describe('encrypts', () => {
+  describe('encryption', () => {
     let line: WireTap;
     beforeEach(async () => {
       line = await tap(endpoint);
@@ -231,7 +251,7 @@ describe('the operator’s API on the control network', () => {
     const tell = async (exchange: SignedExchange) =>
       await exchange.ask(line.endpoint, ask('/v1/heartbeat', report));
 
-    it('what is said, in both directions', async () => {
+    it('covers traffic in both directions', async () => {
       const exchange = as('orders', ordersKey);
       for (let round = 0; round < 3; round += 1) {
         expect((await tell(exchange)).status).to.equal(200);
@@ -241,13 +261,13 @@ describe('the operator’s API on the control network', () => {
       expect(line.connections()).to.equal(1);
     });
 
-    it('nothing for one with another key', async () => {
+    it('rejects a client with a different key', async () => {
       const answer = await tell(as('orders', invoicesKey)).catch((error: unknown) => error);
       expect(answer).to.have.property('code', 'SignatureInvalid');
       expect(reports).to.deep.equal([]);
     });
 
-    it('as soon as both sides can, and from then on always', async () => {
+    it('is used once both sides have the key, with no immediate fallback to plaintext', async () => {
       isKnown = false;
       const exchange = as('orders', ordersKey);
       expect((await tell(exchange)).status).to.equal(200);
@@ -262,7 +282,7 @@ describe('the operator’s API on the control network', () => {
       expect(reports).to.have.length(2);
     });
 
-    it('soon after the other side has learnt the key, however often they talk', async () => {
+    it('starts soon after the server obtains the key, even with frequent requests', async () => {
       const clock = useFakeTimers({ toFake: ['performance'] });
       try {
         isKnown = false;
@@ -281,7 +301,7 @@ describe('the operator’s API on the control network', () => {
       }
     });
 
-    it('nothing where the other side is of a version that cannot', async () => {
+    it('falls back to plaintext for an older server', async () => {
       const old = createServer((incoming, response) => {
         incoming.resume();
         response.writeHead(200).end('{}');
@@ -294,14 +314,15 @@ describe('the operator’s API on the control network', () => {
       const answer = await exchange
         .ask(at, ask('/v1/heartbeat', report))
         .catch((error: unknown) => error);
-      // It was answered: the answer of this one has no signature.
+      // The signature error proves that a response arrived, since this server does not sign
+      // responses.
       expect(answer).to.have.property('code', 'SignatureInvalid');
       old.close();
       old.closeAllConnections();
     });
   });
 
-  it('has a limit on the connections from one address', async () => {
+  it('limits the number of connections per address', async () => {
     const sockets = Array.from({ length: 130 }, () => connect(endpoint));
     const ended = await Promise.race(
       sockets.map(async (socket) => {
@@ -318,13 +339,13 @@ describe('the operator’s API on the control network', () => {
     );
     const exchange = as('orders', ordersKey);
     const tell = () => exchange.ask(endpoint, ask('/v1/heartbeat', report)).catch(() => null);
-    // The server learns a moment later that they are gone.
+    // The server takes a moment to notice the closed connections.
     let answer = await tell();
     while (answer === null) answer = await tell();
     expect(answer.status).to.equal(200);
   });
 
-  it('answers what another operator passes on, and refuses it with an instance’s key', async () => {
+  it('accepts forwarded requests from an operator but not from an instance manager', async () => {
     const question = ask('/v1/cli/v1/clusters/orders', { method: 'GET', body: null });
     const answer = await as(OPERATORS, operatorKey).ask(endpoint, question);
     expect(answer).to.deep.equal({ status: 200, body: '{"cluster":"orders"}' });
@@ -332,7 +353,7 @@ describe('the operator’s API on the control network', () => {
     expect(foreign.status).to.equal(404);
   });
 
-  describe('and its API for the CLI', () => {
+  describe('the local API for the CLI', () => {
     const folder = mkdtempSync(join(tmpdir(), 'pgswarm-socket-'));
     const socket = join(folder, 'operator.sock');
     let local: Server;
@@ -372,7 +393,7 @@ describe('the operator’s API on the control network', () => {
         status: 500,
         body: {
           code: 'InternalError',
-          message: 'The operator has made a mistake; its log says more.',
+          message: 'An internal error occurred in the operator. See its log for details.',
         },
       },
       {
@@ -381,11 +402,12 @@ describe('the operator’s API on the control network', () => {
         status: 404,
         body: {
           code: 'UnknownQuestion',
-          message: 'The operator knows no GET /v1/nothing. Is it older than this command?',
+          message:
+            'The operator does not support GET /v1/nothing. It may be running an older version than the CLI.',
         },
       },
     ];
-    for (const way of ['directly', 'through an operator that does not lead']) {
+    for (const way of ['directly', 'through a follower']) {
       for (const { method, path, status, body } of rows) {
         it(`answers ${method} ${path} with ${status} ${way}`, async () => {
           const name = `${endpoint.host}:${endpoint.port}`;
@@ -402,14 +424,14 @@ describe('the operator’s API on the control network', () => {
       }
     }
 
-    it('says so when nobody leads', async () => {
+    it('returns an error if there is no leader', async () => {
       leader = { notLeader: true, leader: null };
       const answer = await raw(socket, '', {}, { method: 'GET', path: '/v1/clusters/orders' });
       expect(answer.status).to.equal(503);
       expect(answer.body).to.include('NoLeader');
     });
 
-    it('does not pass a question round in a circle when the other one does not lead either', async () => {
+    it('does not forward a request twice if the target is not the leader either', async () => {
       leader = { notLeader: true, leader: `${endpoint.host}:${endpoint.port}` };
       isLeading = false;
       const answer = await raw(socket, '', {}, { method: 'GET', path: '/v1/clusters/orders' });
@@ -420,10 +442,10 @@ describe('the operator’s API on the control network', () => {
 
 interface WireTap {
   readonly endpoint: { readonly host: string; readonly port: number };
-  /** All that has gone over the line. */
+  /** Returns all captured traffic. */
   heard(): string;
   connections(): number;
-  /** The connections that are open. */
+  /** Closes all open connections. */
   end(): void;
   close(): void;
 }
@@ -467,7 +489,7 @@ interface RawAnswer {
   readonly signature: unknown;
 }
 
-/** A request as anybody could send it. */
+/** Sends a plain HTTP request with the given headers. */
 async function raw(
   to: number | string,
   body: string,

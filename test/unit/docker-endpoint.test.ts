@@ -20,7 +20,7 @@ function addContext(name: string, host: string, hasTls: boolean): string {
   return tls;
 }
 
-describe('where Docker is', () => {
+describe('locating the Docker daemon', () => {
   let labTls = '';
   before(() => {
     labTls = addContext('lab', 'tcp://lab:2376', true);
@@ -34,7 +34,7 @@ describe('where Docker is', () => {
 
   const rows = [
     {
-      name: 'DOCKER_HOST, before any context',
+      name: 'DOCKER_HOST in preference to any context',
       environment: { ...base, DOCKER_HOST: 'tcp://h:2375', DOCKER_CONTEXT: 'lab' },
       expected: () => ({ address: 'tcp://h:2375', certificates: null }),
     },
@@ -54,7 +54,7 @@ describe('where Docker is', () => {
       expected: () => ({ address: 'tcp://h:2376', certificates: '/certs' }),
     },
     {
-      name: 'DOCKER_CONTEXT, before the current one',
+      name: 'DOCKER_CONTEXT in preference to the current context',
       environment: { ...base, DOCKER_CONTEXT: 'lab' },
       expected: () => ({ address: 'tcp://lab:2376', certificates: labTls }),
     },
@@ -75,24 +75,24 @@ describe('where Docker is', () => {
     },
   ];
   for (const { name, environment, expected } of rows) {
-    it(`is ${name}`, () => {
+    it(`uses ${name}`, () => {
       expect(findDocker(environment)).to.deep.equal(expected());
     });
   }
 
-  it('is refused with what to do when the context does not exist', () => {
+  it('fails with a hint if the context does not exist', () => {
     const environment = { ...base, DOCKER_CONTEXT: 'gone' };
     expect(() => findDocker(environment)).to.throw(/context "gone" does not exist.*context ls/);
   });
 
-  it('is refused when it is a path, with the address that is meant', () => {
+  it('rejects a bare path and suggests the equivalent URL', () => {
     const environment = { ...base, DOCKER_HOST: '/var/run/docker.sock' };
-    expect(() => findDocker(environment)).to.throw(/write unix:\/\/\/var\/run\/docker.sock$/);
+    expect(() => findDocker(environment)).to.throw(/use unix:\/\/\/var\/run\/docker.sock$/);
   });
 
-  it('is refused with the file’s name when the settings are broken', () => {
+  it('names the configuration file if it is invalid', () => {
     expect(() => findDocker({ DOCKER_CONFIG: broken })).to.throw(
-      /config\.json cannot be read as JSON/,
+      /Could not read .*config\.json as JSON/,
     );
   });
 });

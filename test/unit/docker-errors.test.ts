@@ -9,7 +9,7 @@ interface Row {
   readonly says?: RegExp;
 }
 
-/** As docker-modem throws them; the sentences are Docker 20.10's and 26.1's own. */
+/** Builds an error as docker-modem throws it. The messages come from Docker 20.10 and 26.1. */
 const http = (statusCode: number, message: string): object =>
   Object.assign(new Error(`(HTTP code ${statusCode}) unexpected - ${message} `), {
     statusCode,
@@ -86,7 +86,12 @@ const rows: readonly Row[] = [
     kind: 'refused',
     code: 'BadRequest',
   },
-  { thrown: errno('ENOENT'), kind: 'transient', code: 'DockerUnreachable', says: /daemon running/ },
+  {
+    thrown: errno('ENOENT'),
+    kind: 'transient',
+    code: 'DockerUnreachable',
+    says: /daemon is running/,
+  },
   { thrown: errno('ECONNREFUSED'), kind: 'transient', code: 'DockerUnreachable' },
   {
     thrown: errno('EHOSTUNREACH'),
@@ -94,7 +99,7 @@ const rows: readonly Row[] = [
     code: 'DockerUnreachable',
     says: /DOCKER_HOST/,
   },
-  { thrown: errno('EACCES'), kind: 'refused', code: 'DockerForbidden', says: /group `docker`/ },
+  { thrown: errno('EACCES'), kind: 'refused', code: 'DockerForbidden', says: /`docker` group/ },
   { thrown: errno('ECONNRESET'), kind: 'transient', code: 'DockerConnectionLost' },
   {
     thrown: new DOMException('The operation was aborted due to timeout', 'TimeoutError'),
@@ -104,13 +109,13 @@ const rows: readonly Row[] = [
   { thrown: new Error('something new'), kind: 'transient', code: 'DockerError' },
 ];
 
-describe('errors of Docker', () => {
+describe('Docker error handling', () => {
   for (const { thrown, kind, code, says } of rows) {
     const message = (thrown as Error).message.slice(0, 70);
-    it(`calls "${message}" ${kind} ${code}`, () => {
-      const error = dockerError(thrown, 'Docker’s GET /configs', 'unix:///x.sock');
+    it(`classifies "${message}" as ${kind} ${code}`, () => {
+      const error = dockerError(thrown, 'Could not list configs', 'unix:///x.sock');
       expect({ kind: error.kind, code: error.code }).to.deep.equal({ kind, code });
-      expect(error.message).to.match(/^Docker’s GET \/configs at unix:\/\/\/x\.sock: /);
+      expect(error.message).to.match(/^Could not list configs at unix:\/\/\/x\.sock: /);
       expect(error.message).to.match(says ?? /./);
       expect(error.cause).to.equal(thrown);
     });

@@ -6,12 +6,12 @@ import { commonVersion } from '../../src/adapters/swarm/api-version';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { failureOf } from '../support/failure';
 
-describe('the version of Docker’s API', () => {
+describe('the Docker API version', () => {
   let server: Server;
   let minimum: string | null;
   let asked: string[];
 
-  /** As an engine answers that speaks nothing older. */
+  /** Starts a fake engine that enforces its minimum API version. */
   const docker = async (): Promise<Docker> => {
     server = createServer(({ url = '' }, response) => {
       asked.push(url);
@@ -34,11 +34,11 @@ describe('the version of Docker’s API', () => {
   afterEach(() => server.close());
 
   for (const [who, version] of [
-    ['an engine that has left the old ones behind', '1.44'],
-    ['an engine that speaks all of them', '1.24'],
-    ['a proxy that keeps it to itself', null],
+    ['an engine that has dropped older versions', '1.44'],
+    ['an engine that supports older versions', '1.24'],
+    ['a proxy that blocks the version request', null],
   ] as const) {
-    it(`is agreed on once with ${who}`, async () => {
+    it(`is negotiated once with ${who}`, async () => {
       minimum = version;
       const connection = await docker();
       expect(await connection.get('/info')).to.deep.equal({ ok: true });
@@ -47,7 +47,7 @@ describe('the version of Docker’s API', () => {
     });
   }
 
-  it('is asked for again when nobody was there', async () => {
+  it('is negotiated again if the daemon was unreachable', async () => {
     minimum = '1.44';
     const connection = await docker();
     const { port } = server.address() as AddressInfo;
@@ -64,7 +64,7 @@ describe('the version of Docker’s API', () => {
     expect(await connection.get('/info')).to.deep.equal({ ok: true });
   });
 
-  it('is the oldest that both speak', () => {
+  it('is the oldest version that both sides support', () => {
     expect(['1.24', '1.41', '1.44', '2.0', undefined, 'new'].map(commonVersion)).to.deep.equal([
       ...['1.41', '1.41', '1.44', '2.0', '1.41', '1.41'],
     ]);

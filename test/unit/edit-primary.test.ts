@@ -21,13 +21,13 @@ describe('changing the declared primary in a file', () => {
       before('  primary: pg2', '  labels: { primary: pg1 }\n'),
     ],
     [
-      'line ends of Windows, and a byte order mark',
+      'Windows line endings and a byte order mark',
       `\uFEFF${before('  primary: pg1').replaceAll('\n', '\r\n')}`,
       `\uFEFF${before('  primary: pg2').replaceAll('\n', '\r\n')}`,
     ],
   ];
   for (const [name, text, after] of EDITS) {
-    it(`keeps all else: ${name}`, () => {
+    it(`preserves the rest of the file: ${name}`, () => {
       expect(editPrimary(text, 'pg1', 'pg2')).to.deep.equal({ kind: 'edited', text: after });
     });
   }
@@ -36,8 +36,8 @@ describe('changing the declared primary in a file', () => {
     ['an anchor', before('  primary: &first pg1')],
     ['an alias', before('  first: &first pg1\n  primary: *first')],
     ['a value on the next line', before('  primary:\n    pg1')],
-    ['another primary', before('  primary: pg3')],
-    ['no YAML', '{'],
+    ['a file that declares a different primary', before('  primary: pg3')],
+    ['invalid YAML', '{'],
   ];
   for (const [name, text] of REFUSALS) {
     it(`refuses ${name}`, () => {

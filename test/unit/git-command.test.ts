@@ -3,7 +3,7 @@ import { gitFailure, isLocalFault } from '../../src/adapters/git/failures';
 import { runGit } from '../../src/adapters/git/git';
 
 describe('a git command', () => {
-  it('is not begun for somebody who has given up', async () => {
+  it('is not started if its signal is already aborted', async () => {
     const seen: Buffer[] = [];
     const options = {
       environment: {},
@@ -15,12 +15,12 @@ describe('a git command', () => {
     expect(seen).to.deep.equal([]);
   });
 
-  it('that finds the lock of one that was killed wants a new copy', () => {
+  it('requires a new clone after finding a stale lock', () => {
     const text = `error: cannot lock ref 'refs/remotes/origin/main': Unable to create '/c/main.lock': File exists.`;
     expect(isLocalFault(gitFailure('fetch', text))).to.equal(true);
   });
 
-  it('that the network has failed does not', () => {
+  it('does not require a new clone after a network failure', () => {
     const text = 'fatal: unable to access: Connection refused';
     expect(isLocalFault(gitFailure('fetch', text))).to.equal(false);
   });

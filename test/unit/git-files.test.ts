@@ -5,7 +5,7 @@ import { type GitRepository, type TreeEntry } from '../../src/adapters/git/repos
 const MARK = '# pgswarm.dev/\n';
 const entryOf = (path: string): TreeEntry => ({ path, blob: path, mode: '100644' });
 
-/** A repository with these files; a blob's name is its path. */
+/** Creates a fake repository with these files, using each path as the blob ID. */
 const repositoryOf = (contents: ReadonlyMap<string, string>): GitRepository =>
   ({
     files: () => Promise.resolve([...contents.keys()].map(entryOf)),
@@ -17,29 +17,29 @@ const repositoryOf = (contents: ReadonlyMap<string, string>): GitRepository =>
 
 const { signal } = new AbortController();
 
-describe('the files of a repository', () => {
-  for (const blob of ['each its own', 'the same']) {
-    it(`are not kept when they are more than memory is for: ${blob}`, async () => {
+describe('reading cluster files from a repository', () => {
+  for (const blob of ['distinct blobs', 'one shared blob']) {
+    it(`enforces the total size limit with ${blob}`, async () => {
       const large = `${MARK}# ${'x'.repeat(1024 * 1024 - 100)}`;
       const contents = new Map(Array.from({ length: 17 }, (_, index) => [`${index}.yaml`, large]));
       const repository = repositoryOf(contents);
       const entries = [...contents.keys()].map(entryOf);
       const same = entries.map((entry) => ({ ...entry, blob: '0.yaml' }));
-      repository.files = () => Promise.resolve(blob === 'the same' ? same : entries);
+      repository.files = () => Promise.resolve(blob === 'one shared blob' ? same : entries);
       const looking = new GitFiles(repository).at('head', new Set(), signal);
       const outcome = await looking.catch((error: unknown) => error);
       expect(outcome).to.have.property('code', 'GitTooManyFiles');
     });
   }
 
-  it('may be as large as they like when they are not about us', async () => {
+  it('does not count unrelated files toward the size limit', async () => {
     const contents = new Map(
       Array.from({ length: 40 }, (_, index) => [`${index}.yaml`, 'x'.repeat(1024 * 1024)]),
     );
     expect(await new GitFiles(repositoryOf(contents)).at('head', new Set(), signal)).to.be.empty;
   });
 
-  it('leave the leader its time between each two that are parsed', async () => {
+  it('yields to the event loop after parsing each file', async () => {
     const contents = new Map(
       Array.from({ length: 20 }, (_, index) => [`${index}.yaml`, `${MARK}a: ${index}`]),
     );

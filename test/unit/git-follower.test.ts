@@ -5,8 +5,8 @@ import { type Round } from '../../src/operator/git/round';
 
 const ROUND = { commit: { id: 'a'.repeat(40) }, fates: [], files: [], records: [] };
 
-describe('whoever follows a branch', () => {
-  it('looks when it is asked, but is not kept busy by somebody who asks all the time', async () => {
+describe('the Git poller', () => {
+  it('polls on request, subject to a rate limit', async () => {
     let looks = 0;
     let onLook = (): void => undefined;
     const follower = new GitFollower({
@@ -41,7 +41,7 @@ describe('whoever follows a branch', () => {
     expect(performance.now() - begunMs).to.be.above(950);
   });
 
-  it('rests as long as it was told, and longer while nothing works', () => {
+  it('waits for the configured interval and backs off after failures', () => {
     const minutes = (count: number): number => count * 60_000;
     expect(restMs(30_000, 0)).to.equal(30_000);
     expect(restMs(30_000, 2)).to.equal(minutes(2));

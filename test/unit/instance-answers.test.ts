@@ -10,7 +10,7 @@ import { afterRecord, running, spec, withReport, withSpec } from '../support/wor
 const TTL_MS = 5000;
 const pair = running({ failover: { ...spec().failover, mode: 'automatic', ttlMs: TTL_MS } });
 
-/** A leader that knows this situation, and has told pg2 what it was to be in the one before. */
+/** Creates a leading operator in the given situation. Watch requests use an outdated digest. */
 function leaderOf(situation: Situation, isCertain = true) {
   let nowMs = 0;
   const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };
@@ -39,7 +39,7 @@ function leaderOf(situation: Situation, isCertain = true) {
 const reportOf = ({ observation }: Situation, server: string): Report =>
   observation.reports[server]!.report;
 
-/** pg1 has stopped for pg2, which has everything. */
+/** Returns a switchover in which pg1 has stopped and pg2 has replayed all of its WAL. */
 function handedOver(): Situation {
   let now = withSpec(pair, { primary: 'pg2' });
   now = afterRecord(now);
@@ -59,7 +59,7 @@ function handedOver(): Situation {
   return afterRecord(now);
 }
 
-describe('the answer to a server that waits to be told', () => {
+describe('the response to an assignment watch', () => {
   const open: ReturnType<typeof leaderOf>[] = [];
   const lead = (...args: Parameters<typeof leaderOf>) => {
     const leader = leaderOf(...args);
@@ -70,7 +70,7 @@ describe('the answer to a server that waits to be told', () => {
     for (const { close } of open.splice(0)) close();
   });
 
-  it('makes it primary at once, under a lease that the leader counts', () => {
+  it('promotes the server immediately, with a lease that the leader records', () => {
     const situation = handedOver();
     expect(situation.state!.primary).to.equal('pg2');
     const { ask, memory } = lead(situation);
@@ -83,15 +83,15 @@ describe('the answer to a server that waits to be told', () => {
     );
   });
 
-  it('has no lease while a write of the leader may be on its way', () => {
+  it('includes no lease while a write by the leader may be in flight', () => {
     expect(lead(handedOver(), false).ask('pg2')!.leaseMs).to.equal(null);
   });
 
-  it('is none for a primary, whose lease counts from its report', () => {
+  it('is empty for a primary, whose lease is timed from its report', () => {
     expect(lead(pair).ask('pg1')).to.equal(null);
   });
 
-  it('is none for one that has been started again, or knows it already', () => {
+  it('is empty if the server has restarted or already has the assignment', () => {
     const { answers, ask, bootOf, memory } = lead(pair);
     expect(ask('pg2', 'another boot')).to.equal(null);
     const told = ask('pg2')!;

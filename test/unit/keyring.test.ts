@@ -34,13 +34,13 @@ describe('the keyring', () => {
 
   const ordersKey = controlKey(deriveSecrets(Buffer.alloc(32, 1), 'orders', 'u'));
 
-  it('finds the key of a cluster, and remembers its uid for a moment', async () => {
+  it("finds a cluster's key and caches its uid briefly", async () => {
     expect(await keyring.controlKeys('orders', null)).to.deep.equal([ordersKey]);
     expect(await keyring.controlKeys('orders', null)).to.deep.equal([ordersKey]);
     expect(reads).to.have.length(1);
   });
 
-  it('knows it while the store does not answer, and forgets a deleted cluster', async () => {
+  it('keeps the key during a store outage and evicts a deleted cluster', async () => {
     await keyring.controlKeys('orders', null);
     nowMs = 10_000;
     read = () => Promise.reject(new Error('no Raft leader'));
@@ -50,7 +50,7 @@ describe('the keyring', () => {
     expect(await keyring.controlKeys('orders', null)).to.equal(null);
   });
 
-  it('does not ask Docker for every name that somebody makes up', async () => {
+  it('skips invalid cluster names and limits lookups of unknown names', async () => {
     for (const name of ['', '*', 'a b', 'x'.repeat(64), '../orders']) {
       expect(await keyring.controlKeys(name, null), name).to.equal(null);
     }

@@ -15,8 +15,8 @@ const root = Buffer.alloc(32, 1);
 const other = Buffer.alloc(32, 2);
 
 describe('derived keys', () => {
-  it('are the same for the same root key, cluster and uid, whoever derives them', () => {
-    // Recorded: another value here would lock every existing cluster out.
+  it('are deterministic for a given root key, cluster and uid', () => {
+    // These values must never change, or all existing clusters would be locked out.
     expect(deriveSecrets(root, 'orders', 'uid-1')).to.deep.equal({
       control: '9a7ae0200fcb08bb09671f459a4e43b5776b87f028fc8f56d3e6136504755a44',
       replication: 'a813df56992ed8dac2221c1fd04c0c9b',
@@ -60,19 +60,19 @@ describe('the root key file', () => {
   const file = join(folder, 'root-key');
   after(() => rmSync(folder, { recursive: true }));
 
-  it('is null while it is not mounted', () => {
+  it('yields null if it is not mounted', () => {
     expect(readRootKey(file)).to.equal(null);
   });
 
-  it('is read', () => {
+  it('is decoded from hexadecimal', () => {
     writeFileSync(file, `${root.toString('hex')}\n`);
     expect(readRootKey(file)).to.deep.equal(root);
   });
 
-  it('is refused when it is something else, without showing it', () => {
+  it('is rejected if invalid, without revealing its content', () => {
     writeFileSync(file, 'hunter2');
     expect(() => readRootKey(file))
-      .to.throw(/not 64 hexadecimal digits/)
+      .to.throw(/expected 64 hexadecimal digits/)
       .with.property('message')
       .that.does.not.include('hunter2');
   });

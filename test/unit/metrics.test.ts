@@ -29,7 +29,7 @@ const MEGABYTE = 1024 * 1024;
 const samplesOf = (situation: Situation): readonly Sample[] =>
   clusterSamples(statusOf(viewOf(situation, situation.state!), decide(situation)));
 
-/** The value of one series, by all of its labels but the cluster; null: it is not there. */
+/** Returns the value of a series, or null if it is absent. The cluster label is implied. */
 function valueIn(
   samples: readonly Sample[],
   name: string,
@@ -85,7 +85,7 @@ const lastDrill = {
   durations: { unpackMs: 1000, recoverMs: 2000, checkMs: 500 },
 };
 
-describe('a cluster as metrics', () => {
+describe('cluster metrics', () => {
   const pair = running();
   const rows: readonly {
     readonly name: string;
@@ -95,34 +95,34 @@ describe('a cluster as metrics', () => {
     readonly value: number | null;
   }[] = [
     {
-      name: 'the phase that it is in',
+      name: '1 for the current phase',
       of: pair,
       metric: 'pgswarm_cluster_phase',
       labels: { phase: 'Ready' },
       value: 1,
     },
     {
-      name: 'a phase that it is not in',
+      name: '0 for other phases',
       of: pair,
       metric: 'pgswarm_cluster_phase',
       labels: { phase: 'Failover' },
       value: 0,
     },
-    { name: 'a primary at work', of: pair, metric: 'pgswarm_cluster_primary_up', value: 1 },
+    { name: 'a running primary as up', of: pair, metric: 'pgswarm_cluster_primary_up', value: 1 },
     {
-      name: 'a primary that is silent',
+      name: 'an unresponsive primary as down',
       of: withReport(pair, 'pg1', null),
       metric: 'pgswarm_cluster_primary_up',
       value: 0,
     },
     {
-      name: 'no primary in the midst of a switchover',
+      name: 'the primary as down during a switchover',
       of: switchover().stopping,
       metric: 'pgswarm_cluster_primary_up',
       value: 0,
     },
     {
-      name: 'who is primary, though it is silent',
+      name: "the primary's name even if it is unresponsive",
       of: withReport(pair, 'pg1', null),
       metric: 'pgswarm_cluster_primary_info',
       labels: { server: 'pg1' },
@@ -136,35 +136,35 @@ describe('a cluster as metrics', () => {
       value: 1,
     },
     {
-      name: 'a condition that is not',
+      name: 'a condition that is false',
       of: withReport(pair, 'pg2', null),
       metric: 'pgswarm_cluster_condition',
       labels: { type: 'ServersReady' },
       value: 0,
     },
     {
-      name: 'the rule that decides',
+      name: 'the rule of the current decision',
       of: pair,
       metric: 'pgswarm_cluster_decision_info',
       labels: { rule: 'steady' },
       value: 1,
     },
     {
-      name: 'the gap of the last change',
+      name: 'the write downtime of the last primary change',
       of: withState(pair, { lastChange: { ...lastChange, writeGapMs: 1500, at } }),
       metric: 'pgswarm_cluster_last_change_write_gap_seconds',
       labels: { kind: 'failover' },
       value: 1.5,
     },
     {
-      name: 'no gap when nobody has measured it',
+      name: 'no write downtime if it was not measured',
       of: withState(pair, { lastChange: { ...lastChange, writeGapMs: null, at } }),
       metric: 'pgswarm_cluster_last_change_write_gap_seconds',
       labels: { kind: 'failover' },
       value: null,
     },
     {
-      name: 'what the last change has lost',
+      name: 'the bytes lost in the last primary change',
       of: withState(pair, { lastChange: { ...lastChange, writeGapMs: null, at } }),
       metric: 'pgswarm_cluster_last_change_lost_bytes',
       labels: { kind: 'failover' },
@@ -191,55 +191,55 @@ describe('a cluster as metrics', () => {
       value: Date.parse(at) / 1000,
     },
     {
-      name: 'what was lost in all',
+      name: 'the total bytes lost',
       of: withState(pair, { losses: [loss, { ...loss, term: 2, estimatedBytes: 2 }] }),
       metric: 'pgswarm_cluster_losses_bytes',
       value: 42,
     },
     {
-      name: 'a server that is silent',
+      name: 'an unresponsive server as unknown',
       of: withReport(pair, 'pg2', null),
       metric: 'pgswarm_server_known',
       labels: { server: 'pg2' },
       value: 0,
     },
     {
-      name: 'a standby that streams',
+      name: 'a streaming standby',
       of: pair,
       metric: 'pgswarm_server_streaming',
       labels: { server: 'pg2' },
       value: 1,
     },
     {
-      name: 'nothing of streaming of the primary',
+      name: 'no streaming status for the primary',
       of: pair,
       metric: 'pgswarm_server_streaming',
       labels: { server: 'pg1' },
       value: null,
     },
     {
-      name: 'how far behind a standby is',
+      name: "a standby's lag",
       of: pair,
       metric: 'pgswarm_server_lag_bytes',
       labels: { server: 'pg2' },
       value: 0,
     },
     {
-      name: 'no lag of a server that is silent',
+      name: 'no lag for an unresponsive server',
       of: withReport(pair, 'pg2', null),
       metric: 'pgswarm_server_lag_bytes',
       labels: { server: 'pg2' },
       value: null,
     },
     {
-      name: 'room in an archive volume',
+      name: 'the time until an archive volume is full',
       of: withReport(pair, 'pg2', { archive }),
       metric: 'pgswarm_server_volume_full_in_seconds',
       labels: { server: 'pg2', volume: 'archive' },
       value: 30,
     },
     {
-      name: 'no forecast of a volume that does not get fuller',
+      name: 'no forecast for a volume that is not filling up',
       of: withReport(pair, 'pg2', {
         archive: { ...archive, room: { ...archive.room!, fullInMs: null } },
       }),
@@ -248,7 +248,7 @@ describe('a cluster as metrics', () => {
       value: null,
     },
     {
-      name: 'since when archiving fails',
+      name: 'when archiving started to fail',
       of: withReport(pair, 'pg2', { archive }),
       metric: 'pgswarm_server_archive_failing_since_timestamp_seconds',
       labels: { server: 'pg2' },
@@ -262,35 +262,35 @@ describe('a cluster as metrics', () => {
       value: Date.parse('2026-01-01T00:00:00.000Z') / 1000,
     },
     {
-      name: 'no end of the recovery window when nobody knows it',
+      name: 'no end of the recovery window if it is unknown',
       of: withReport(pair, 'pg2', { archive }),
       metric: 'pgswarm_server_recovery_window_end_timestamp_seconds',
       labels: { server: 'pg2' },
       value: null,
     },
     {
-      name: 'how old the newest backup is',
+      name: 'the time of the latest backup',
       of: withReport(pair, 'pg2', { backups: [backup] }),
       metric: 'pgswarm_cluster_backup_last_success_timestamp_seconds',
       labels: { method: 'base' },
       value: Date.parse(backup.stoppedAt) / 1000,
     },
     {
-      name: 'how long it took',
+      name: 'the duration of the latest backup',
       of: withReport(pair, 'pg2', { backups: [backup] }),
       metric: 'pgswarm_cluster_backup_last_success_duration_seconds',
       labels: { method: 'base' },
       value: 30,
     },
     {
-      name: 'no backup',
+      name: 'a count of 0 if there are no backups',
       of: pair,
       metric: 'pgswarm_cluster_backups',
       labels: { method: 'base' },
       value: 0,
     },
     {
-      name: 'a backup that is broken as none',
+      name: 'a count of 0 if the only backup is corrupt',
       of: withReport(pair, 'pg2', {
         backups: [{ ...backup, verification: { at, problem: 'a file is missing' } }],
       }),
@@ -305,23 +305,23 @@ describe('a cluster as metrics', () => {
       value: 3.5,
     },
     {
-      name: 'no drill when there was none',
+      name: 'no drill time if no drill has run',
       of: pair,
       metric: 'pgswarm_cluster_drill_last_timestamp_seconds',
       value: null,
     },
     {
-      name: 'what is left of the lease',
+      name: 'the remaining lease time',
       of: withLease(pair),
       metric: 'pgswarm_cluster_lease_left_seconds',
       value: 3,
     },
   ];
   for (const { name, of, metric, labels, value } of rows) {
-    it(`shows ${name}`, () => expect(valueIn(samplesOf(of), metric, labels)).to.equal(value));
+    it(`report ${name}`, () => expect(valueIn(samplesOf(of), metric, labels)).to.equal(value));
   }
 
-  it('sets no series twice, and none without its labels', () => {
+  it('have no duplicate series or missing labels', () => {
     const full = withReport(withState(withLease(pair), { lastDrill }), 'pg2', {
       archive,
       backups: [backup, { ...backup, id: 'b2', method: 'dump' }],
@@ -335,7 +335,7 @@ describe('a cluster as metrics', () => {
     }
   });
 
-  it('has names and words in its labels, and never a sentence', () => {
+  it('use only identifiers as label values', () => {
     const values = samplesOf(withReport(pair, 'pg2', null)).flatMap(({ labels }) =>
       Object.values(labels),
     );
@@ -350,7 +350,7 @@ function withLease(situation: Situation): Situation {
   return withState({ ...situation, observation }, { contract });
 }
 
-describe('an instance as metrics', () => {
+describe('instance metrics', () => {
   const running = { systemIdentifier: '7', timeline: 2, pendingRestart: [] };
   const seen = (postgres: Report['postgres']): InstanceSeen => ({
     report: { postgres, obeys: null, archive: null },
@@ -367,25 +367,25 @@ describe('an instance as metrics', () => {
   };
   const stopped: Report['postgres'] = { state: 'stopped', control: null, standbySignal: false };
 
-  it('is up while PostgreSQL answers', () => {
+  it('report the instance as up while PostgreSQL responds', () => {
     expect(value(standby, 'pgswarm_instance_up')).to.equal(1);
     expect(value(stopped, 'pgswarm_instance_up')).to.equal(0);
   });
 
-  it('tells where its WAL is, as a number of bytes', () => {
+  it('report WAL positions in bytes', () => {
     expect(value(standby, 'pgswarm_instance_wal_position_bytes')).to.equal(2 ** 32);
     expect(value(standby, 'pgswarm_instance_wal_received_position_bytes')).to.equal(2 ** 32 + 16);
     expect(value(stopped, 'pgswarm_instance_wal_position_bytes')).to.equal(null);
   });
 
-  it('tells of no lease that it does not need, and for how long no leader has answered', () => {
+  it('omit the lease on a standby and report the time since the last contact with the leader', () => {
     expect(value(standby, 'pgswarm_instance_lease_left_seconds')).to.equal(null);
     expect(value(standby, 'pgswarm_instance_leader_silence_seconds')).to.equal(0.25);
   });
 });
 
-describe('an exposition', () => {
-  it('reads its sources when it is asked, and forgets what is not there any more', async () => {
+describe('the metrics registry', () => {
+  it('reads its sources on each scrape and drops stale series', async () => {
     let samples: readonly Sample[] = [];
     const exposition = new Exposition({ cluster: 'orders' });
     exposition.add({
@@ -411,13 +411,13 @@ describe('an exposition', () => {
     expect(await exposition.text()).to.not.match(/^(some|other)/m);
   });
 
-  it('uses a registry of its own', async () => {
+  it('does not use the global registry', async () => {
     new Exposition().add({ families: { lonely: gauge('Lonely.') }, read: () => [] });
     expect(await register.metrics()).to.not.match(/lonely/);
   });
 });
 
-describe('where Prometheus asks', () => {
+describe('the metrics server', () => {
   let server: Server;
   const exposition = new Exposition();
   let isBroken = false;
@@ -444,14 +444,14 @@ describe('where Prometheus asks', () => {
     server.closeAllConnections();
   });
 
-  it('is /metrics, and no other path', async () => {
+  it('serves only /metrics', async () => {
     const response = await ask('/metrics');
     expect(response.headers.get('content-type')).to.include('text/plain; version=0.0.4');
     expect(await response.text()).to.include('\nsome 3\n');
     expect((await ask('/')).status).to.equal(404);
   });
 
-  it('says what is broken, and stays there', async () => {
+  it('reports a collection error and keeps running', async () => {
     isBroken = true;
     const response = await ask('/metrics');
     expect(response.status).to.equal(500);
@@ -461,8 +461,8 @@ describe('where Prometheus asks', () => {
   });
 });
 
-describe('what is counted of the operator', () => {
-  it('a round, by how it ended', async () => {
+describe('operator instrumentation', () => {
+  it('records each loop iteration with its outcome', async () => {
     const rounds: unknown[] = [];
     let nowMs = 0;
     let hasSteps = true;
@@ -497,7 +497,7 @@ describe('what is counted of the operator', () => {
     ]);
   });
 
-  it('a write, by what was written and how it ended', async () => {
+  it('counts store writes by record type and outcome', async () => {
     const writes: string[] = [];
     const store = measuredStore(new MemoryStore(), {
       written: (record, outcome) => writes.push(`${record} ${outcome}`),
@@ -511,7 +511,7 @@ describe('what is counted of the operator', () => {
   });
 });
 
-describe('what is counted of an instance', () => {
+describe('instance manager instrumentation', () => {
   const control = (beat: ControlPort['beat']): ControlPort => ({
     beat,
     watch: () => Promise.resolve(null),
@@ -526,7 +526,7 @@ describe('what is counted of an instance', () => {
     metrics = new InstanceMetrics({ cluster: 'orders', server: 'pg1' });
   });
 
-  it('starts, crashes and fences, each for itself', async () => {
+  it('counts starts, crashes and fencing separately', async () => {
     metrics.started();
     metrics.started();
     metrics.started();
@@ -538,7 +538,7 @@ describe('what is counted of an instance', () => {
     await shows('fences_total', 1);
   });
 
-  it('reports that were answered, and those that were not', async () => {
+  it('counts successful and failed heartbeats', async () => {
     const answer = {} as ControlAnswer;
     expect(await metrics.timed(control(() => Promise.resolve(answer))).beat({} as Report)).to.equal(
       answer,
@@ -550,7 +550,7 @@ describe('what is counted of an instance', () => {
     await shows('operator_request_failures_total', 1);
   });
 
-  it('WAL that was archived, and attempts that failed', async () => {
+  it('counts archived WAL and failed attempts', async () => {
     const file = parseWalFile('000000010000000000000003')!;
     let isFull = true;
     const archiver = new Archiver({
@@ -570,13 +570,13 @@ describe('what is counted of an instance', () => {
   });
 });
 
-describe('the port of an operator’s metrics', () => {
-  it('is the one that is given, a default, or none', () => {
+describe("the operator's metrics port", () => {
+  it('has a default and can be changed or disabled', () => {
     expect([undefined, '', '9000', 'off'].map(metricsPort)).to.deep.equal([7701, 7701, 9000, null]);
   });
 
   for (const wrong of ['0', '70000', 'on', '77.5']) {
-    it(`is not ${wrong}`, () => {
+    it(`cannot be ${wrong}`, () => {
       expect(() => metricsPort(wrong)).to.throw('PGSWARM_METRICS_PORT');
     });
   }

@@ -1,4 +1,4 @@
-/** One operator, many clusters: whom Docker's announcements concern, and how they are taken over. */
+/** Tests how one operator takes over multiple clusters and routes Docker events to them. */
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { specRecordName, stateRecordName } from '../../src/core/names';
@@ -8,18 +8,18 @@ import { eventually } from '../support/eventually';
 import { MemoryStore } from '../support/memory-store';
 import { IMAGE, pairsNamed, type Pair } from '../bench/scale/clusters';
 
-/** By these a report is known; they are no part of what it says. */
+/** These fields identify a report and are not part of its payload. */
 const KEYS = ['cluster', 'server', 'bootId', 'sequence'];
 
 const NAMED = ['audit', 'orders', 'orders-eu'];
 
-describe('an operator of many clusters', () => {
+describe('an operator with multiple clusters', () => {
   let store: MemoryStore;
   let operator: Operator;
   let pairs: readonly Pair[];
-  /** Clusters for which Swarm was looked at, in order. */
+  /** The clusters for which Swarm was queried, in order. */
   let looks: string[];
-  /** What Swarm is told to do. */
+  /** The result that the fake Swarm returns for each step. */
   let applied: Promise<void>;
 
   async function declare(clusters: readonly string[]): Promise<void> {
@@ -61,7 +61,7 @@ describe('an operator of many clusters', () => {
 
   const pairOf = (cluster: string): Pair => pairs.find(({ name }) => name === cluster)!;
 
-  /** Once all of them rest, and a look that was wanted has been made. */
+  /** Waits until every cluster has made its first decision. */
   async function atRest(): Promise<void> {
     await eventually(() => {
       expect(operator.clusters().map((each) => operator.controller(each).detail())).not.to.include(
@@ -75,31 +75,27 @@ describe('an operator of many clusters', () => {
     ['its service', { type: 'service', name: 'pgswarm-orders-pg1' }, ['orders']],
     ['its secret', { type: 'secret', name: 'pgswarm.orders.owner.1a2b3c4d' }, ['orders']],
     [
-      'a service whose name may be of two',
+      'a service whose name matches two clusters',
       { type: 'service', name: 'pgswarm-orders-eu-pg1' },
       ['orders', 'orders-eu'],
     ],
     ['a node', { type: 'node', name: 'n1' }, NAMED],
+    ['a network, which may overlap any subnet', { type: 'network', name: 'pgswarm-orders' }, NAMED],
+    ['an unrelated service, which may use a port', { type: 'service', name: 'web' }, NAMED],
     [
-      'a network, with which any subnet may overlap',
-      { type: 'network', name: 'pgswarm-orders' },
-      NAMED,
-    ],
-    ['a service that is not ours, and may hold a port', { type: 'service', name: 'web' }, NAMED],
-    [
-      'a connection, before which anything may have been missed',
+      'a reconnection, which may mean that events were missed',
       { type: 'connection', name: 'unix:///run/docker.sock' },
       NAMED,
     ],
   ];
   for (const [what, event, concerned] of CASES) {
-    it(`looks again for ${concerned.join(', ')} when Docker announces ${what}`, async () => {
+    it(`refreshes ${concerned.join(', ')} after a Docker event for ${what}`, async () => {
       await declare(NAMED);
       await operator.lead(1, true);
       await atRest();
       looks = [];
       operator.changed(event);
-      // Whoever rests looks in the same turn of the event loop.
+      // Idle controllers query Swarm within the same event loop turn.
       await new Promise(setImmediate);
       expect(looks.toSorted()).to.deep.equal(concerned);
     });
@@ -121,7 +117,7 @@ describe('an operator of many clusters', () => {
     expect(specValid()).to.include({ status: 'True' });
   });
 
-  it('calls a cluster unknown only once it has looked', async () => {
+  it('reports a cluster as unknown only after listing the store', async () => {
     await declare(NAMED);
     const begun = operator.lead(1, true);
     expect(() => operator.controller('audit'))
@@ -130,12 +126,12 @@ describe('an operator of many clusters', () => {
     await begun;
     expect(operator.controller('audit').cluster).to.equal('audit');
     expect(() => operator.controller('absent'))
-      .to.throw('known are: audit, orders, orders-eu')
+      .to.throw('existing clusters: audit, orders, orders-eu')
       .with.property('kind', 'refused');
   });
 
-  // One number in the place of an archive's report had ended every operator that led.
-  it('goes on for everybody, whatever one server reports', async () => {
+  // Regression: a number in a report's `archive` field crashed each leading operator in turn.
+  it('keeps running when a server sends malformed reports', async () => {
     await declare(['orders']);
     await operator.lead(1, true);
     await atRest();
@@ -161,7 +157,7 @@ describe('an operator of many clusters', () => {
     expect(operator.report({ ...second!, sequence: sequence + 1 })).to.have.property('assignment');
   });
 
-  it('leaves a primary its lease when only the status does not understand its report', async () => {
+  it("renews the primary's lease if its malformed report affects only the status", async () => {
     await declare(['orders']);
     await operator.lead(1, true);
     await atRest();
@@ -184,7 +180,7 @@ describe('an operator of many clusters', () => {
       .that.is.greaterThan(0);
   });
 
-  it('leaves a primary the time to stop in order when its cluster is deleted', async () => {
+  it("renews the primary's lease so that it can stop cleanly when the cluster is deleted", async () => {
     await declare(['orders']);
     const [{ record }] = pairs as [Pair];
     const stored = (await store.read<typeof record>(specRecordName('orders')))!;
@@ -198,7 +194,7 @@ describe('an operator of many clusters', () => {
     expect(answer).to.have.property('leaseMs').that.is.greaterThan(0);
   });
 
-  it('takes them over a few at a time', async () => {
+  it('limits the number of concurrent takeovers', async () => {
     const clusters = Array.from({ length: 20 }, (_, index) => `db-${index}`);
     await declare(clusters);
     let [atOnce, most] = [0, 0];

@@ -1,17 +1,17 @@
 /**
- * Story: after all operators had been replaced, an instance went on asking their old addresses for
- * ever. Its name resolver had stopped answering, and the one lookup in flight was waited for.
+ * Regression: after all operators were replaced, an instance manager kept using their old addresses
+ * because it waited indefinitely for a hung DNS lookup.
  */
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { type Resolve } from '../../src/adapters/control/name-server';
 import { OperatorDirectory } from '../../src/adapters/control/operator-directory';
 
-describe('the directory of operators', () => {
+describe('the operator directory', () => {
   const sandbox = sinon.createSandbox();
   afterEach(() => sandbox.restore());
 
-  it('finds new addresses after a lookup that was never answered', async () => {
+  it('finds new addresses after a lookup hangs', async () => {
     const clock = sandbox.useFakeTimers();
     const answers: (readonly string[] | 'never')[] = [['10.0.0.1'], 'never', ['10.0.0.2']];
     const resolve: Resolve = () => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ownCertificate } from '../../src/adapters/tls/own-certificate';
 import { failureOf } from '../support/failure';
 
-describe('a certificate of the user’s own', () => {
+describe('a user-supplied certificate', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgswarm-own-'));
   const secret = join(folder, 'secret');
   const make = (name: string, days: string): { readonly key: string; readonly chain: string } => {
@@ -30,7 +30,7 @@ describe('a certificate of the user’s own', () => {
     return await ownCertificate(secret, join(folder, 'tls'));
   };
 
-  it('is taken apart, whatever its order and its line ends', async () => {
+  it('is split into chain and key regardless of order and line endings', async () => {
     for (const text of [
       one.chain + other.chain + one.key,
       `my certificate\r\n${(one.key + one.chain + other.chain).replaceAll('\n', '\r\n')}`,
@@ -42,23 +42,23 @@ describe('a certificate of the user’s own', () => {
     }
   });
 
-  it('expires with the first certificate of its chain that expires', async () => {
+  it('has the earliest expiry date in its chain', async () => {
     const daysLeft = async (text: string): Promise<number> =>
       Math.round((Date.parse((await use(text))!.expiresAt) - Date.now()) / 86_400_000);
     expect(await daysLeft(one.chain + one.key)).to.equal(10);
     expect(await daysLeft(one.chain + make('issuer', '3').chain + one.key)).to.equal(3);
   });
 
-  it('is none where there is no secret', async () => {
+  it('is null if the secret does not exist', async () => {
     expect(await ownCertificate(join(folder, 'nothing'), folder)).to.equal(null);
   });
 
-  it('is refused with what is wrong with it', async () => {
+  it('is rejected with a specific error if invalid', async () => {
     const cases = [
       ['', /no certificate/],
       [one.chain, /no private key/],
-      [other.chain + one.key, /does not belong to its private key/],
-      [one.chain.replace(/M/g, '!') + one.key, /cannot be used/],
+      [other.chain + one.key, /does not match the private key/],
+      [one.chain.replace(/M/g, '!') + one.key, /could not use the certificate/],
     ] as const;
     for (const [text, message] of cases) {
       expect((await failureOf(use(text))).message).to.match(message);

@@ -1,4 +1,4 @@
-/** Segments with pages of a timeline that was left: on files as PostgreSQL leaves them. */
+/** Tests recycled WAL segments that still contain pages from an earlier timeline. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ const SEGMENT_BYTES = 1024 ** 2;
 const PAGE_BYTES = 8192;
 const PAGES = SEGMENT_BYTES / PAGE_BYTES;
 
-describe('the WAL in a data directory', () => {
+describe('WAL page handling', () => {
   let path: string;
   const wal = (): { path: string; segmentBytes: number } => ({ path, segmentBytes: SEGMENT_BYTES });
 
@@ -21,7 +21,7 @@ describe('the WAL in a data directory', () => {
 
   afterEach(() => rmSync(path, { recursive: true, force: true }));
 
-  /** `pages`: the timeline of each; the others are as if never written. */
+  /** Writes a segment. `pages` gives each page's timeline, and the remaining pages are zeroed. */
   function segment(
     timeline: number,
     number: number,
@@ -43,7 +43,7 @@ describe('the WAL in a data directory', () => {
   const many = (count: number, timeline: number): readonly number[] =>
     Array.from({ length: count }, () => timeline);
 
-  it('loses what is left over behind what was received, and nothing else', async () => {
+  it('clears only the stale pages after the received WAL', async () => {
     segment(1, 3, many(PAGES, 1));
     segment(2, 3, [...many(PAGES / 2, 1), ...many(PAGES / 2, 2)]);
     segment(2, 4, [...many(5, 2), ...many(PAGES - 5, 1)]);
@@ -66,14 +66,14 @@ describe('the WAL in a data directory', () => {
     expect(await clearLeftOvers(wal())).to.deep.equal([]);
   });
 
-  it('keeps everything while the history of its timeline is not there', async () => {
+  it('clears nothing if the timeline history file is missing', async () => {
     rmSync(join(path, '00000002.history'));
     segment(2, 5, many(PAGES, 1));
     expect(await clearLeftOvers(wal())).to.deep.equal([]);
     expect(existsSync(fileOf(2, 5))).to.equal(true);
   });
 
-  it('has a last page, also before a position, and behind a segment that was switched', async () => {
+  it('finds the last page overall, before an LSN, and across a segment switch', async () => {
     segment(2, 4, many(1, 2));
     segment(2, 5, many(3, 2));
     segment(2, 6, many(PAGES, 1), 2);
@@ -88,7 +88,7 @@ describe('the WAL in a data directory', () => {
     expect(await place('0/400000')).to.equal(null);
   });
 
-  it('is cleared up to the end of a page', async () => {
+  it('zeroes from an offset to the end of the page', async () => {
     segment(2, 4, many(2, 2));
     await clearFrom(wal(), { timeline: 2, number: 4 }, 100);
     const bytes = readFileSync(fileOf(2, 4));

@@ -11,7 +11,7 @@ import { detail, overviewOf } from '../page/sample';
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');
 const WEEK_MS = 7 * 24 * 3_600_000;
 
-describe('the web page’s server', () => {
+describe('the web page server', () => {
   let nowMs: number;
   let page: ServedPage;
 
@@ -35,7 +35,7 @@ describe('the web page’s server', () => {
   const cookieOf = (response: Response): string =>
     (response.headers.get('set-cookie') ?? '').split(';')[0] ?? '';
 
-  it('tells one without a token how to get one, and nothing else', async () => {
+  it('shows only login instructions to an unauthenticated user', async () => {
     const answer = await get('/');
     expect(answer.status).to.equal(401);
     const text = await answer.text();
@@ -44,7 +44,7 @@ describe('the web page’s server', () => {
     expect((await get('/events')).status).to.equal(401);
   });
 
-  it('refuses a wrong token, and says so', async () => {
+  it('rejects an invalid token with an error message', async () => {
     for (const token of ['', 'x', TOKEN.toUpperCase(), `${TOKEN}0`, TOKEN.slice(1)]) {
       const answer = await logIn(token);
       expect(answer.status, token).to.equal(401);
@@ -53,12 +53,12 @@ describe('the web page’s server', () => {
     }
   });
 
-  it('keeps nothing large for one without a token', async () => {
+  it('rejects an oversized login request', async () => {
     const answer = await logIn('x'.repeat(100_000)).catch(() => null);
     expect(answer?.status ?? 400).to.equal(400);
   });
 
-  it('lets one with the token in, by a cookie that no script and no other site can use', async () => {
+  it('sets an HttpOnly, SameSite cookie for a valid token', async () => {
     const answer = await logIn(TOKEN);
     expect(answer.status).to.equal(303);
     expect(answer.headers.get('set-cookie')).to.match(/; HttpOnly; SameSite=Strict$/);
@@ -67,7 +67,7 @@ describe('the web page’s server', () => {
     expect(await index.text()).to.include('/app.mjs');
   });
 
-  it('believes no cookie that it has not signed, and none that is over', async () => {
+  it('rejects forged and expired cookies', async () => {
     const cookie = cookieOf(await logIn(TOKEN));
     const [name, value = ''] = cookie.split('=');
     const [ends, signature = ''] = value.split('.');
@@ -86,7 +86,7 @@ describe('the web page’s server', () => {
     expect((await get('/', cookie)).status).to.equal(401);
   });
 
-  it('allows nothing from elsewhere and nothing inline', async () => {
+  it('forbids external resources and inline code', async () => {
     for (const path of ['/', '/page.css', '/nothing']) {
       const policy = (await get(path)).headers.get('content-security-policy') ?? '';
       expect(policy)
@@ -95,7 +95,7 @@ describe('the web page’s server', () => {
     }
   });
 
-  it('serves its own files and no others', async () => {
+  it('serves only its own assets', async () => {
     const style = await get('/page.css');
     expect(style.headers.get('content-type')).to.match(/^text\/css/);
     const etag = style.headers.get('etag') ?? '';
@@ -108,7 +108,7 @@ describe('the web page’s server', () => {
     }
   });
 
-  it('is for looking only', async () => {
+  it('is read-only', async () => {
     const cookie = cookieOf(await logIn(TOKEN));
     for (const method of ['POST', 'PUT', 'DELETE', 'PATCH']) {
       const answer = await fetch(page.url, { method, headers: { cookie } });
@@ -116,7 +116,7 @@ describe('the web page’s server', () => {
     }
   });
 
-  it('tells what changes, and when nobody knows', async () => {
+  it('streams changes and reports when there is no leader', async () => {
     const stream = await get('/events?cluster=orders', cookieOf(await logIn(TOKEN)));
     expect(stream.headers.get('content-type')).to.equal('text/event-stream');
     const events = eventsOf(stream);
@@ -127,13 +127,13 @@ describe('the web page’s server', () => {
     expect(second).to.include('"parts":{"phase":"Failover"}').and.not.to.include('"conditions"');
     page.say = () => null;
     const trouble = await nextThat(events, (event) => event.startsWith('event: trouble'));
-    expect(trouble).to.include('No operator leads');
+    expect(trouble).to.include('No leading operator is available');
     page.say = () => overviewOf(detail(NOW), NOW);
     const whole = await nextThat(events, (event) => event.startsWith('data:'));
     expect(whole).to.include('"conditions"');
   });
 
-  it('is no reason to run no operator when its port is taken', async () => {
+  it('logs an error instead of failing if its port is in use', async () => {
     const other = createServer().listen(0);
     await once(other, 'listening');
     const { port } = other.address() as { port: number };
@@ -152,10 +152,10 @@ describe('the web page’s server', () => {
     await told;
     close();
     other.close();
-    expect(said).to.deep.equal(['the web page cannot be served']);
+    expect(said).to.deep.equal(['Could not serve the web page']);
   });
 
-  it('has another token for every root key and every salt', () => {
+  it('uses a different token for each root key and salt', () => {
     const keys = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
     const tokens = keys.flatMap((key) => ['', 'a'].map((salt) => derivePageToken(key, salt)));
     expect(new Set(tokens).size).to.equal(4);

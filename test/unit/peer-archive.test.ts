@@ -1,4 +1,4 @@
-/** Files of an archive between peers: whole or refused, and for nobody without the cluster's key. */
+/** Archive transfers between peers require the cluster's key and never truncate a file silently. */
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { type Server } from 'node:http';
@@ -47,7 +47,7 @@ const breaking: ArchivePort = {
   },
 };
 
-describe('archives of peers', () => {
+describe('the peer archive client', () => {
   let server: Server | null = null;
   let client: PeerClient;
   let address = '127.0.0.1';
@@ -83,7 +83,7 @@ describe('archives of peers', () => {
   const open = (question = wanted): ReturnType<PeerClient['openArchived']> =>
     client.openArchived('pg2', question, new AbortController().signal);
 
-  it('are asked what they hold', async () => {
+  it("lists a peer's archive", async () => {
     await peer(whole);
     expect(await client.holdingsOf('pg2')).to.deep.equal(holdings);
     expect(await client.holdingsOf('pg3').catch((error: unknown) => error)).to.include({
@@ -91,7 +91,7 @@ describe('archives of peers', () => {
     });
   });
 
-  it('are found at a new address by a server that cached the old one as primary', async () => {
+  it("finds a peer's new address after caching the old address as primary", async () => {
     await peer(whole);
     address = '127.0.0.2';
     client.prepare(['pg2']);
@@ -100,7 +100,7 @@ describe('archives of peers', () => {
     expect(await client.holdingsOf('pg2')).to.deep.equal(holdings);
   });
 
-  it('give a file under the name that tells its hash', async () => {
+  it('returns a file with the stored name that contains its hash', async () => {
     await peer(whole);
     const answer = await open();
     if (typeof answer === 'string') throw new Error(answer);
@@ -108,19 +108,19 @@ describe('archives of peers', () => {
     expect((await buffer(answer.stream)).equals(bytes)).to.equal(true);
   });
 
-  it('say that a file is not there, also one of another database', async () => {
+  it('reports a missing file, or a file of a different database, as absent', async () => {
     await peer(whole);
     expect(await open({ ...wanted, file: '000000010000000000000004' })).to.equal('absent');
     expect(await open({ ...wanted, systemIdentifier: '8' })).to.equal('absent');
   });
 
-  it('are unreachable when their name is not found', async () => {
+  it('reports a peer as unreachable if its name does not resolve', async () => {
     await peer(whole);
     const { signal } = new AbortController();
     expect(await client.openArchived('pg3', wanted, signal)).to.equal('unreachable');
   });
 
-  it('never end a file as if it were whole when its source breaks', async () => {
+  it('fails the stream if the source fails during a transfer', async () => {
     await peer(breaking);
     const answer = await open();
     if (typeof answer === 'string') throw new Error(answer);
@@ -131,7 +131,7 @@ describe('archives of peers', () => {
     expect(outcome).to.equal('aborted');
   });
 
-  it('give nothing to whoever has another key', async () => {
+  it('gets no data from a peer with a different key', async () => {
     await peer(whole, Buffer.alloc(32, 2));
     expect(await open()).to.equal('unreachable');
     expect(await client.holdingsOf('pg2').catch(messageOf)).to.include(

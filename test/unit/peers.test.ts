@@ -36,12 +36,12 @@ const NO_BACKUPS: BackupsPort = {
 const NO_ARCHIVE: ArchivePort = { holdings: () => null, open: () => Promise.resolve(null) };
 const never = new Promise<never>(() => undefined);
 
-describe('promises between peers', () => {
-  /** Peers have addresses of their own and the same port, as on a cluster's network. */
+describe('requesting promises from peers', () => {
+  /** Peers use different addresses and the same port, as they do on a cluster's network. */
   let port: number;
   let servers: (Server | Tcp)[];
   let client: PeerClient;
-  /** Names that are not in it are asked for in vain. */
+  /** Fake DNS records. Lookups of other names fail. */
   let names: Map<string, Promise<readonly string[]>>;
   let lookUps: string[];
   let asked: PromiseRequest[];
@@ -91,7 +91,7 @@ describe('promises between peers', () => {
       }),
       address,
     );
-  /** Takes connections and says nothing: frozen. */
+  /** Simulates a frozen peer that accepts connections but never responds. */
   const silent = (address: string): Promise<Tcp> =>
     listen(
       createTcpServer((socket) => socket.on('error', () => undefined).resume()),
@@ -101,7 +101,7 @@ describe('promises between peers', () => {
   const named = (server: string, ...addresses: readonly string[]) =>
     names.set(server, Promise.resolve(addresses));
 
-  /** To be called when the port is known. */
+  /** Creates the client. Call this after the port is known. */
   function open(): PeerClient {
     client = new PeerClient({
       cluster: 'orders',
@@ -121,7 +121,7 @@ describe('promises between peers', () => {
   const becauseOf = (round: PeerRound): readonly string[] =>
     round.refusals.map(({ because }) => because);
 
-  it('are given by all', async () => {
+  it('succeeds if all peers promise', async () => {
     await peer('pg2', '127.0.0.2');
     await peer('pg3', '127.0.0.3');
     named('pg2', '127.0.0.2');
@@ -134,12 +134,12 @@ describe('promises between peers', () => {
     ]);
   });
 
-  it('are given by nobody where nobody could be promoted', async () => {
+  it('succeeds if there are no peers that could be promoted', async () => {
     open();
     expect(await ask()).to.deep.equal(all);
   });
 
-  it('are refused by one in its own words, and nobody else is waited for', async () => {
+  it("fails with a peer's reason without waiting for the other peers", async () => {
     await silent('127.0.0.2');
     await peer('pg3', '127.0.0.3', { answer: refused });
     named('pg2', '127.0.0.2');
@@ -155,7 +155,7 @@ describe('promises between peers', () => {
     );
   });
 
-  it('are enough without the one that may be skipped, which is not waited for', async () => {
+  it('succeeds without waiting for a peer that may be skipped', async () => {
     await silent('127.0.0.2');
     await peer('pg3', '127.0.0.3');
     await peer('pg4', '127.0.0.4', { answer: refused });
@@ -171,7 +171,7 @@ describe('promises between peers', () => {
     expect(await askBut(1, 'pg4')).to.deep.include({ isPromised: false });
   });
 
-  it('are not waited for longer than the bound, whatever is silent', async () => {
+  it('times out if a peer or DNS does not respond', async () => {
     await silent('127.0.0.2');
     await peer('pg3', '127.0.0.3');
     named('pg2', '127.0.0.2');
@@ -181,7 +181,7 @@ describe('promises between peers', () => {
     await expectQuick(PEER_TIMEOUT_MS * 2, async () => {
       const waitedMs = await msOf(async () => {
         const rounds = await Promise.all([ask('pg2', 'pg3'), ask('pg3', 'pg4')]);
-        const because = `no answer within ${PEER_TIMEOUT_MS} ms`;
+        const because = `the request timed out after ${PEER_TIMEOUT_MS} ms`;
         expect(rounds).to.deep.equal([
           { isPromised: false, refusals: [{ peer: 'pg2', because }] },
           { isPromised: false, refusals: [{ peer: 'pg4', because }] },
@@ -192,7 +192,7 @@ describe('promises between peers', () => {
     });
   });
 
-  it('are believed only with the key of the cluster', async () => {
+  it("rejects responses not signed with the cluster's key", async () => {
     await peer('pg2', '127.0.0.2', { with: otherKey });
     named('pg2', '127.0.0.2');
     open();
@@ -202,16 +202,18 @@ describe('promises between peers', () => {
     expect(asked).to.deep.equal([]);
   });
 
-  it('say why a peer was not found', async () => {
+  it("reports why a peer's name could not be resolved", async () => {
     open();
     expect(becauseOf(await ask('pg2'))).to.deep.equal([
-      'the name pg2 is not found: queryA ENOTFOUND pg2',
+      'could not resolve host name pg2: queryA ENOTFOUND pg2',
     ]);
     named('pg2');
-    expect(becauseOf(await ask('pg2'))).to.deep.equal(['the name pg2 has no address']);
+    expect(becauseOf(await ask('pg2'))).to.deep.equal([
+      'could not resolve host name pg2: DNS returned no addresses',
+    ]);
   });
 
-  it('are given over one connection, round after round', async () => {
+  it('reuses one connection across rounds', async () => {
     const server = await peer('pg2', '127.0.0.2');
     let connections = 0;
     server.on('connection', () => (connections += 1));
@@ -221,7 +223,7 @@ describe('promises between peers', () => {
     expect(connections).to.equal(1);
   });
 
-  describe('when the peer was last at an address', () => {
+  describe('with a cached peer address', () => {
     beforeEach(async () => {
       await peer('pg2', '127.0.0.2');
       named('pg2', '127.0.0.2');
@@ -229,24 +231,24 @@ describe('promises between peers', () => {
       expect(await ask('pg2')).to.deep.equal(all);
     });
 
-    it('need no name server that answers', async () => {
+    it('succeeds while DNS hangs', async () => {
       names.set('pg2', never);
       expect(await ask('pg2')).to.deep.equal(all);
     });
 
-    it('need no name server that knows it', async () => {
+    it('succeeds if the name no longer resolves', async () => {
       names.delete('pg2');
       expect(await ask('pg2')).to.deep.equal(all);
     });
 
-    it('are asked of the new container when the old one is gone', async () => {
+    it('reaches the new container after the old container is removed', async () => {
       await close(servers[0]!);
       await peer('pg2', '127.0.0.4');
       named('pg2', '127.0.0.4');
       expect(await ask('pg2')).to.deep.equal(all);
     });
 
-    it('are asked of the new container while the old one is silent', async () => {
+    it('reaches the new container while the old container is unresponsive', async () => {
       await close(servers[0]!);
       await silent('127.0.0.2');
       await peer('pg2', '127.0.0.4');
@@ -258,7 +260,7 @@ describe('promises between peers', () => {
       );
     });
 
-    it('are asked of the new container when another server has the old address', async () => {
+    it('reaches the new container if a different server has the old address', async () => {
       await close(servers[0]!);
       await peer('pg3', '127.0.0.2');
       await peer('pg2', '127.0.0.4');
@@ -267,26 +269,26 @@ describe('promises between peers', () => {
       expect(asked.map(({ to }) => to)).to.deep.equal(['pg2', 'pg2']);
     });
 
-    it('are not given by another server in its place', async () => {
+    it('does not get a promise from a different server at the old address', async () => {
       await close(servers[0]!);
       await peer('pg3', '127.0.0.2');
       names.delete('pg2');
       expect(becauseOf(await ask('pg2'))).to.deep.equal([
-        'another server has the address 127.0.0.2 now; the name pg2 is not found: queryA ENOTFOUND pg2',
+        'the address 127.0.0.2 now belongs to a different server; could not resolve host name pg2: queryA ENOTFOUND pg2',
       ]);
       expect(asked).to.have.length(1);
     });
 
-    it('are asked for again when only the connection was stale', async () => {
+    it('retries after a stale connection', async () => {
       names.set('pg2', never);
-      // Closed in this very turn: the client has not heard of it when it asks.
+      // Close the connection in this event loop turn, so that the client has not noticed yet.
       (servers[0] as Server).closeAllConnections();
       expect(await ask('pg2')).to.deep.equal(all);
     });
   });
 
-  describe('when the names were looked up in good times', () => {
-    it('need no name server for the first question', async () => {
+  describe('with addresses resolved in advance', () => {
+    it('does not need DNS for the first request', async () => {
       await peer('pg2', '127.0.0.2');
       named('pg2', '127.0.0.2');
       open().prepare(['pg2']);
@@ -295,14 +297,14 @@ describe('promises between peers', () => {
       expect(await ask('pg2')).to.deep.equal(all);
     });
 
-    it('cost one look-up per peer and while', () => {
+    it('performs one lookup per peer and interval', () => {
       open();
       for (let beat = 0; beat < 3; beat += 1) client.prepare(['pg2', 'pg3']);
       client.prepare(['pg4']);
       expect(lookUps).to.deep.equal(['pg2', 'pg3', 'pg4']);
     });
 
-    it('keep an address for a name that is not answered any more', async () => {
+    it('keeps the cached address if a later lookup fails', async () => {
       await peer('pg2', '127.0.0.2');
       named('pg2', '127.0.0.2');
       open();
@@ -314,32 +316,32 @@ describe('promises between peers', () => {
     });
   });
 
-  describe('asked for by hand', () => {
+  describe('with handcrafted requests', () => {
     const cases = [
       {
-        name: 'another question',
+        name: 'an unknown path',
         path: '/v1/heartbeat',
         body: { ...question, to: 'pg2' },
         status: 404,
         code: 'UnknownQuestion',
       },
-      { name: 'half a question', body: question, status: 400, code: 'QuestionIncomplete' },
-      { name: 'no question at all', body: null, status: 400, code: 'QuestionIncomplete' },
+      { name: 'an incomplete request', body: question, status: 400, code: 'QuestionIncomplete' },
+      { name: 'an empty request', body: null, status: 400, code: 'QuestionIncomplete' },
       {
-        name: 'a term that is no number',
+        name: 'a non-numeric term',
         body: { ...question, to: 'pg2', term: '4' },
         status: 400,
         code: 'QuestionIncomplete',
       },
       {
-        name: 'a question to another server',
+        name: 'a request for a different server',
         body: { ...question, to: 'pg3' },
         status: 421,
         code: 'OtherServer',
       },
     ] as const;
     for (const each of cases) {
-      it(`${each.name} gets ${each.status}, and is not passed on`, async () => {
+      it(`returns ${each.status} for ${each.name} without calling the handler`, async () => {
         await peer('pg2', '127.0.0.2');
         open();
         const path = 'path' in each ? each.path : PROMISE_PATH;
@@ -350,15 +352,15 @@ describe('promises between peers', () => {
       });
     }
 
-    it('a question of another cluster gets no signed answer, though its key is the same', async () => {
+    it('rejects a request from a different cluster even if the key is the same', async () => {
       await peer('pg2', '127.0.0.2');
       open();
       const body = { ...question, to: 'pg2' };
       const answer = askByHand('invoices', key, { path: PROMISE_PATH, body });
-      expect(await answer.catch(String)).to.include('answered 401 without a valid signature');
+      expect(await answer.catch(String)).to.include('returned HTTP 401 without a valid signature');
     });
 
-    it('a mistake of the instance manager is called so, without details', async () => {
+    it('reports an internal error without details', async () => {
       const onPromise = (): never => {
         throw new TypeError('secret detail');
       };
@@ -377,16 +379,16 @@ describe('promises between peers', () => {
       named('pg2', '127.0.0.2');
       open();
       expect(becauseOf(await ask('pg2'))).to.deep.equal([
-        '127.0.0.2 answered 500: {"code":"InternalError","message":"The instance manager has made a mistake; its log says more."}',
+        '127.0.0.2 returned HTTP 500: {"code":"InternalError","message":"An internal error occurred in the instance manager. See its log for details."}',
       ]);
     });
 
     for (const { name, theirs, ours } of [
-      { name: 'one that has the next key only', theirs: [next], ours: [next, key] },
-      { name: 'one that has not got the next key yet', theirs: [key], ours: [next, key] },
-      { name: 'one that has both keys', theirs: [next, key], ours: [key] },
+      { name: 'only the next key', theirs: [next], ours: [next, key] },
+      { name: 'only the current key', theirs: [key], ours: [next, key] },
+      { name: 'both keys', theirs: [next, key], ours: [key] },
     ]) {
-      it(`${name} is understood, encrypted`, async () => {
+      it(`uses TLS with a peer that has ${name}`, async () => {
         let isEncrypted: boolean | null = null;
         const ports = {
           ...{ cluster: 'orders', server: 'pg2', key: theirs, log },

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { runProgram } from '../../src/adapters/postgres/programs';
 import { failureOf } from '../support/failure';
 
-describe('a program that is run', () => {
+describe('an external program', () => {
   let binDirectory: string;
 
   before(() => {
@@ -28,8 +28,8 @@ describe('a program that is run', () => {
     expect(existsSync(join(binDirectory, 'marks.ran'))).to.equal(false);
   });
 
-  it('is heard line by line, in whatever pieces a line comes', async () => {
-    // Each piece is there for long enough to be read alone.
+  it('has its output reassembled into lines', async () => {
+    // Pause after each chunk so that it is read separately.
     const pieces = ['  1/2 kB', ' (50%)', '\\r', '  2/2 kB (100%)\\n', 'prog: ', 'error: ', 'oh'];
     const script = pieces.map((piece) => `printf '${piece.replaceAll('%', '%%')}' >&2; sleep 0.02`);
     const heard: string[] = [];

@@ -1,4 +1,4 @@
-/** The state record stays writable, whatever is put into it. */
+/** The state record must stay within its size limit regardless of its content. */
 import { expect } from 'chai';
 import { type Docker } from '../../src/adapters/swarm/docker';
 import { createStore } from '../../src/adapters/swarm/store';

@@ -8,12 +8,12 @@ import { failureOf } from '../support/failure';
 
 const basic = (text: string): string => Buffer.from(text).toString('base64');
 
-describe('credentials for the registry of an image', () => {
+describe('registry credentials', () => {
   let folder: string;
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'pgswarm-'))));
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  /** As the header carries them; null: none. */
+  /** Returns the decoded X-Registry-Auth header, or null if there are no credentials. */
   const found = async (image: string, config: object): Promise<unknown> => {
     writeFileSync(join(folder, 'config.json'), JSON.stringify(config));
     const PATH = `${folder}:${process.env['PATH'] ?? ''}`;
@@ -21,14 +21,14 @@ describe('credentials for the registry of an image', () => {
     return header === null ? null : JSON.parse(Buffer.from(header, 'base64url').toString());
   };
 
-  /** A program as `docker-credential-pass` is one; it answers for one server. */
+  /** Installs a fake credential helper that runs the given script. */
   const helper = (name: string, script: string): void => {
     const file = join(folder, `docker-credential-${name}`);
     writeFileSync(file, `#!/bin/sh\n[ "$1" = get ] || exit 9\nread -r server\n${script}\n`);
     chmodSync(file, 0o755);
   };
 
-  it('are those of docker login', async () => {
+  it('are read from the file written by docker login', async () => {
     const auths = { 'registry.example.com:5000': { auth: basic('ada:pass:word') } };
     expect(await found('registry.example.com:5000/team/pgswarm:1', { auths })).to.deep.equal({
       username: 'ada',
@@ -38,7 +38,7 @@ describe('credentials for the registry of an image', () => {
     expect(await found('other.example.com/pgswarm', { auths })).to.equal(null);
   });
 
-  it('are found under the names that Docker gives to a registry', async () => {
+  it("are found under Docker's alternative names for a registry", async () => {
     const auths = {
       'https://index.docker.io/v1/': { auth: basic('hub:1') },
       'https://old.example.com/v1/': { auth: basic('old:2') },
@@ -47,12 +47,12 @@ describe('credentials for the registry of an image', () => {
     expect(await found('old.example.com/pgswarm', { auths })).to.include({ username: 'old' });
   });
 
-  it('are none without a login, and without a file', async () => {
+  it('are absent without a login or a configuration file', async () => {
     expect(await found('r.example.com/x', { auths: { 'r.example.com': {} } })).to.equal(null);
     expect(await registryAuth('r.example.com/x', { DOCKER_CONFIG: '/nowhere' })).to.equal(null);
   });
 
-  it('come from the helper of the registry, before that of all', async () => {
+  it("come from the registry's helper in preference to the default helper", async () => {
     helper(
       'own',
       'echo "{\\"ServerURL\\":\\"$server\\",\\"Username\\":\\"ada\\",\\"Secret\\":\\"s\\"}"',
@@ -70,20 +70,20 @@ describe('credentials for the registry of an image', () => {
     });
   });
 
-  it('are none when the helper has none', async () => {
+  it('are absent if the helper has no entry', async () => {
     helper('all', 'echo "credentials not found in native keychain"; exit 1');
     expect(await found('r.example.com/x', { credsStore: 'all' })).to.equal(null);
   });
 
-  it('are missed with a sentence that names the helper', async () => {
+  it('cause an error that names the helper if it fails', async () => {
     const missing = await failureOf(found('r.example.com/x', { credsStore: 'gone' }));
-    expect(missing.message).to.match(/docker-credential-gone.*r\.example\.com.*ENOENT/);
+    expect(missing.message).to.match(/r\.example\.com.*docker-credential-gone.*ENOENT/);
     helper('all', 'echo "the keychain is locked"; exit 1');
     const locked = await failureOf(found('r.example.com/x', { credsStore: 'all' }));
     expect(locked.message).to.include('the keychain is locked');
   });
 
-  it('do not wait for what a helper leaves behind', async () => {
+  it("are returned without waiting for the helper's background processes", async () => {
     helper('all', 'sleep 20 &\necho \'{"Username":"ada","Secret":"s"}\'');
     const startedMs = performance.now();
     expect(await found('r.example.com/x', { credsStore: 'all' })).to.include({ username: 'ada' });
@@ -91,8 +91,8 @@ describe('credentials for the registry of an image', () => {
   });
 });
 
-describe('the name of an image', () => {
-  it('says which registry has it', () => {
+describe('an image name', () => {
+  it('identifies its registry', () => {
     const names = [
       'pgswarm:dev',
       'team/pgswarm',
@@ -105,7 +105,7 @@ describe('the name of an image', () => {
     ]);
   });
 
-  it('becomes that of another version where it has one', () => {
+  it('is converted to a different version only if its tag contains a version', () => {
     const names = [
       ...['r.example.com:5000/pgswarm:0.1.0@sha256:1', 'pgswarm:dev', 'r:5000/pgswarm'],
       ...['pgswarm:0.1.0-pg16', 'r/pgswarm:0.1.0-rc.1-pg17-postgis-3.5', 'pgswarm:0.1.0-rc.1'],

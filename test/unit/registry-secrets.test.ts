@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { headerOf, type Credentials } from '../../src/adapters/registry-credentials';
 import { mountedLogins, secretFor } from '../../src/adapters/registry-secrets';
 
-describe('logins that operators have', () => {
+describe("the operators' registry credentials", () => {
   let folder: string;
   let broken: string[];
   beforeEach(() => {
@@ -23,7 +23,7 @@ describe('logins that operators have', () => {
     serveraddress: 'r.example.com:5000',
   };
 
-  it('are what docker login has given to pgswarm install', () => {
+  it('match those that pgswarm install read from docker login', () => {
     const token: Credentials = { identitytoken: 't', serveraddress: 'ghcr.io' };
     const hub = { ...ada, serveraddress: 'https://index.docker.io/v1/' };
     for (const [index, each] of [ada, token, hub].entries()) {
@@ -33,11 +33,11 @@ describe('logins that operators have', () => {
     expect(authFor('ghcr.io/team/pg')).to.equal(headerOf(token));
     expect(authFor('team/pg')).to.equal(headerOf(hub));
     expect(authFor('other.example.com/pg')).to.equal(null);
-    // No registry has it.
+    // This image is local and has no registry.
     expect(authFor('pgswarm:dev')).to.equal(null);
   });
 
-  it('may come from a person’s own config.json, which counts for the rest', () => {
+  it('fall back to a user-supplied config.json for other registries', () => {
     const auth = Buffer.from('bob:1').toString('base64');
     write(
       'pgswarm.registry',
@@ -51,7 +51,7 @@ describe('logins that operators have', () => {
     expect(broken).to.deep.equal([]);
   });
 
-  it('are none where there is no such file, or nothing in it', () => {
+  it('are absent if the file is missing or unusable', () => {
     expect(mountedLogins(() => expect.fail(), join(folder, 'none'))('r.example.com/x')).to.equal(
       null,
     );
@@ -61,7 +61,7 @@ describe('logins that operators have', () => {
     expect(broken).to.have.length(2);
   });
 
-  it('have a name that changes with them, and says nothing of them', () => {
+  it('have a secret name that depends on the credentials without revealing them', () => {
     const { name } = secretFor(ada);
     expect(name).to.match(/^pgswarm\.registry\.[0-9a-f]{8}$/);
     expect(secretFor({ ...ada }).name).to.equal(name);

@@ -14,7 +14,9 @@ import { segmentsOf } from '../../src/core/archive/wal-files';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 
-/** `[1, '0/100'], [2, '0/200'], 3`: on timeline 3, through 1 and 2. */
+/**
+ * Builds a timeline history. `[1, '0/100'], [2, '0/200'], 3` is timeline 3 with ancestors 1 and 2.
+ */
 function lineage(...way: readonly (readonly [number, string] | number)[]): Lineage {
   const history = way.flatMap((each) =>
     typeof each === 'number' ? [] : [{ timeline: each[0], endLsn: each[1] }],
@@ -23,7 +25,7 @@ function lineage(...way: readonly (readonly [number, string] | number)[]): Linea
 }
 
 describe('a timeline history file', () => {
-  it('says where each timeline was left', () => {
+  it('gives the LSN at which each timeline ended', () => {
     const text =
       '1\t0/3000060\tno recovery target specified\n\n# a comment\n' +
       '2\tA/14B2D8F0\tbefore 2026-11-21 14:00:00+00\n';
@@ -34,8 +36,8 @@ describe('a timeline history file', () => {
     expect(parseTimelineHistory('')).to.deep.equal([]);
   });
 
-  it('says it also after a restore to a moment before the last promotions', () => {
-    // As PostgreSQL writes it: the recovery was to follow timeline 3, and ended before that, and 2, began.
+  it('is parsed correctly after a restore to a point before the latest promotions', () => {
+    // PostgreSQL writes this if recovery targets timeline 3 but stops before timeline 2 begins.
     const restored = '1\t0/7000000\tx\n\n2\t0/9000000\tx\n\n3\t0/5000000\tbefore LSN 0/5000000\n';
     const left = { timeline: 1, endLsn: '0/5000000' };
     expect(parseTimelineHistory(restored)).to.deep.equal([left]);
@@ -45,12 +47,12 @@ describe('a timeline history file', () => {
     expect(parseTimelineHistory(again)).to.deep.equal([left, { timeline: 4, endLsn: '0/6000000' }]);
   });
 
-  it('is named for its timeline', () => {
+  it('is named after its timeline', () => {
     expect(historyFile(26)).to.equal('0000001A.history');
   });
 });
 
-describe('the fork of two servers', () => {
+describe('the point at which two servers diverged', () => {
   const rows: readonly {
     readonly name: string;
     readonly own: Lineage;
@@ -59,7 +61,7 @@ describe('the fork of two servers', () => {
     readonly beyond?: readonly Stretch[];
   }[] = [
     {
-      name: 'on the first timeline, both',
+      name: 'both on the first timeline',
       own: lineage(1),
       upstream: lineage(1),
       fork: 'endless',
@@ -78,14 +80,14 @@ describe('the fork of two servers', () => {
       beyond: [{ timeline: 1, fromLsn: '0/100', endLsn: null }],
     },
     {
-      name: 'an old primary, two changes later',
+      name: 'an old primary after two further promotions',
       own: lineage([1, '0/100'], 2),
       upstream: lineage([1, '0/100'], [2, '0/200'], [3, '0/300'], 4),
       fork: { timeline: 2, endLsn: '0/200' },
       beyond: [{ timeline: 2, fromLsn: '0/200', endLsn: null }],
     },
     {
-      name: 'two that were both promoted: the one that left first ends it',
+      name: 'two promoted servers, where the earlier promotion counts',
       own: lineage([1, '0/150'], 2),
       upstream: lineage([1, '0/100'], 3),
       fork: { timeline: 1, endLsn: '0/100' },
@@ -95,7 +97,7 @@ describe('the fork of two servers', () => {
       ],
     },
     {
-      name: 'the same number for two timelines: they began at different places',
+      name: 'two timelines with the same number but different start LSNs',
       own: lineage([1, '0/80'], 2),
       upstream: lineage([1, '0/100'], 2),
       fork: { timeline: 1, endLsn: '0/80' },
@@ -109,7 +111,7 @@ describe('the fork of two servers', () => {
       beyond: [{ timeline: 2, fromLsn: '0/100', endLsn: null }],
     },
     {
-      name: 'nothing in common',
+      name: 'no common history',
       own: lineage(5),
       upstream: lineage([1, '0/100'], 2),
       fork: 'unrelated',
@@ -123,7 +125,7 @@ describe('the fork of two servers', () => {
   }
 });
 
-describe('what pg_waldump shows', () => {
+describe('parsing pg_waldump output', () => {
   const stretch: Stretch = { timeline: 2, fromLsn: '0/3000060', endLsn: null };
   const record = (manager: string, lsn: string, text: string): string =>
     `rmgr: ${manager} len (rec/tot):     34/    34, tx:        745, lsn: ${lsn}, ` +
@@ -134,7 +136,7 @@ describe('what pg_waldump shows', () => {
       ...{ firstCommitAt: null, lastCommitAt: null },
     });
 
-  it('commits are counted, with the times of the first and the last', () => {
+  it('counts commits and records the first and last commit times', () => {
     const seen = read(
       record('Heap       ', '0/03000060', 'INSERT off 2 flags 0x00'),
       record('Transaction', '0/030000A0', 'COMMIT 2026-11-21 14:28:25.249132 UTC; inval msgs: x'),
@@ -152,7 +154,7 @@ describe('what pg_waldump shows', () => {
     });
   });
 
-  it('a record before the position, and any other line, is passed over', () => {
+  it('skips records before the start LSN and unrelated lines', () => {
     const seen = read(
       'first record is after 0/3000060, at 0/3000068, skipping over 8 bytes',
       record('Transaction', '0/03000028', 'COMMIT 2026-11-21 14:28:25 UTC'),
@@ -161,8 +163,8 @@ describe('what pg_waldump shows', () => {
   });
 });
 
-describe('segments of WAL', () => {
-  it('hold a range, the last one in part', () => {
+describe('WAL segments', () => {
+  it('cover a range, with the last segment partly used', () => {
     const range = { timeline: 10, fromLsn: '0/3FFFF00', endLsn: '0/5000028' };
     expect(segmentsOf(range, SEGMENT_BYTES)).to.deep.equal([
       { name: '0000000A0000000000000003', usedBytes: SEGMENT_BYTES },

@@ -3,7 +3,7 @@ import { type Mounted } from '../../src/adapters/swarm/root-key';
 import { keepMounted } from '../../src/operator/root-key-mount';
 
 describe('a leader without the root key', () => {
-  it('has it mounted again when the stack was deployed meanwhile, until it leads no more', async () => {
+  it('keeps remounting the key after stack deployments until it loses leadership', async () => {
     const answers: (Mounted | Error)[] = [
       new Error('no quorum'),
       'mounted',
@@ -24,9 +24,9 @@ describe('a leader without the root key', () => {
       everyMs: 1,
     });
     expect(said).to.deep.equal([
-      'the root key cannot be mounted yet',
-      'the root key has been mounted; Swarm restarts the operators once',
-      'the root key has been mounted; Swarm restarts the operators once',
+      'Could not mount the root key; retrying',
+      'Mounted the root key; Swarm will restart the operators once',
+      'Mounted the root key; Swarm will restart the operators once',
     ]);
   });
 });

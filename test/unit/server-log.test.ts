@@ -10,8 +10,8 @@ function read(...lines: readonly string[]): readonly LogEntry[] {
   return entries;
 }
 
-describe("PostgreSQL's log", () => {
-  it('becomes a message with fields', () => {
+describe('the PostgreSQL log reader', () => {
+  it('parses a line into a message with fields', () => {
     expect(
       read('[1795260000.123|42|00000|checkpointer] LOG:  checkpoint starting: time'),
     ).to.deep.equal([
@@ -24,7 +24,7 @@ describe("PostgreSQL's log", () => {
     ]);
   });
 
-  it('joins what belongs to one message', () => {
+  it('combines the parts of one message', () => {
     expect(
       read(
         '[1795260000.123|42|23505|client backend] <app@orders> ERROR:  duplicate key value',
@@ -56,18 +56,18 @@ describe("PostgreSQL's log", () => {
     ]);
   });
 
-  it('goes on over several lines of a message', () => {
+  it('handles multiline messages', () => {
     const [entry] = read('[1.2|7|08006|walreceiver] FATAL:  could not connect', '\tIs it running?');
     expect(entry?.message).to.equal('could not connect\nIs it running?');
   });
 
-  it('knows a session without a database', () => {
+  it('handles a session without a database', () => {
     const [entry] = read('[1.2|7|00000|walsender] <pgswarm_replication@[unknown]> LOG:  ended');
     expect(entry?.message).to.equal('ended');
     expect(entry?.fields['session']).to.equal('pgswarm_replication@[unknown]');
   });
 
-  it('does not give the detail of one process to the message of another', () => {
+  it("does not attach a DETAIL line to a different process's message", () => {
     const entries = read(
       '[1.2|7|00000|startup] LOG:  first',
       '[1.2|8|00000|startup] DETAIL:  of something else',
@@ -86,14 +86,14 @@ describe("PostgreSQL's log", () => {
       message: 'could not open file',
     },
     {
-      name: 'before there is a log',
+      name: 'before logging is initialized',
       line: 'postgres: could not access directory "/x": No such file or directory',
       message: 'could not access directory "/x": No such file or directory',
     },
-    { name: 'of an extension that prints', line: 'hello', message: 'hello' },
+    { name: 'directly by an extension', line: 'hello', message: 'hello' },
   ];
   for (const { name, line, message } of early) {
-    it(`is read ${name}`, () => {
+    it(`parses a line written ${name}`, () => {
       expect(read(line)[0]?.message).to.equal(message);
     });
   }

@@ -1,6 +1,6 @@
 /**
- * The story: `GET //` threw in the handler of an instance manager's health server, which ended the
- * manager, and PostgreSQL with it. Whatever any of our servers is sent, it answers and stays there.
+ * Regression: `GET //` threw an exception in the health server, which terminated the instance
+ * manager and PostgreSQL. Every HTTP server must respond to invalid input and keep running.
  */
 import { expect } from 'chai';
 import { once } from 'node:events';
@@ -29,7 +29,7 @@ unreadable.add({ families: { some: gauge('Some.') }, read: broken });
 const EXPOSITION = { contentType: 'text/plain', text: () => Promise.resolve('') };
 const SIGNED = { 'x-pgswarm-cluster': 'orders', 'x-pgswarm-signature': 'x' };
 
-/** How each is made, with everything broken that it asks, and a question that makes it ask. */
+/** Describes a server whose dependencies all throw, and a request that calls them. */
 interface Row {
   readonly name: string;
   readonly open: (log: Log, socket: string) => Promise<Server> | Server;
@@ -80,7 +80,7 @@ const ROWS: readonly Row[] = [
 ];
 
 for (const { name, open, method, path, status } of ROWS) {
-  describe(`the ${name} server, whatever comes`, () => {
+  describe(`error handling in the ${name} server`, () => {
     const folder = mkdtempSync(join(tmpdir(), 'pgswarm-server-'));
     const log = createLogger({ silent: true });
     let logged: SinonStub;
@@ -114,7 +114,7 @@ for (const { name, open, method, path, status } of ROWS) {
       return response.statusCode!;
     };
 
-    /** The first line of the answer to these bytes. */
+    /** Sends raw bytes and returns the first line of the response. */
     const raw = async (text: string): Promise<string> => {
       const socket = connect(where as { readonly port: number });
       socket.setEncoding('utf8').end(text);
@@ -123,29 +123,29 @@ for (const { name, open, method, path, status } of ROWS) {
       return answer.split('\r\n')[0]!;
     };
 
-    it(`answers a mistake of its own with ${status}, and logs it`, async () => {
+    it(`returns ${status} for an internal error and logs the error`, async () => {
       expect(await ask({})).to.equal(status);
-      expect(logged.lastCall.args[0]).to.equal('a request could not be answered');
+      expect(logged.lastCall.args[0]).to.equal('Could not handle an HTTP request');
     });
 
-    it('answers a path that is none', async () => {
+    it('rejects invalid paths', async () => {
       for (const bad of ['//', 'http://[', '//%', '/%', '/\\\\@:']) {
         const line = await raw(`${method} ${bad} HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n`);
         expect(line, bad).to.match(/^HTTP\/1.1 [45]\d\d /);
       }
     });
 
-    it('answers headers that are too large, and what is not HTTP', async () => {
+    it('rejects oversized headers and non-HTTP input', async () => {
       const large = `x: ${'x'.repeat(64 * 1024)}\r\n`;
       expect(await raw(`GET / HTTP/1.1\r\nhost: x\r\n${large}\r\n`)).to.include(' 431 ');
       expect(await raw('hello\r\n\r\n')).to.include(' 400 ');
     });
 
-    it('answers a body that is no JSON', async () => {
+    it('rejects a body that is not valid JSON', async () => {
       expect(await ask({}, '{"half":')).to.be.within(400, 503);
     });
 
-    it('outlives one who leaves in the middle of a request', async () => {
+    it('survives a client that disconnects during a request', async () => {
       const socket = connect(where as { readonly port: number });
       const seen = once(server, 'request');
       socket.write(`POST ${path} HTTP/1.1\r\nhost: x\r\ncontent-length: 9\r\n\r\nhalf`);

@@ -8,8 +8,8 @@ const question = (cluster: string) => ({
   body: null,
 });
 
-describe('looks for the web page', () => {
-  it('serve all who ask within a moment', async () => {
+describe('request coalescing for the web page', () => {
+  it('shares one response between requests in quick succession', async () => {
     let nowMs = 0;
     let looks = 0;
     const ask = sharing(
@@ -24,14 +24,14 @@ describe('looks for the web page', () => {
     const told = async (cluster: string) => Number((await ask(question(cluster))).body);
     expect(await Promise.all([told('a'), told('a')])).to.deep.equal([1, 1]);
     expect(await told('b')).to.equal(2);
-    // Nine times as long as the look has taken.
+    // The response is cached for nine times as long as the request took.
     nowMs = 999;
     expect(await told('a')).to.equal(1);
     nowMs = 1_000;
     expect(await told('a')).to.equal(3);
   });
 
-  it('are made again after one that failed', async () => {
+  it('sends a new request after a failure', async () => {
     let nowMs = 0;
     let looks = 0;
     const ask = sharing(

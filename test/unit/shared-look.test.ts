@@ -1,4 +1,4 @@
-/** Clusters that want to see Swarm at the same moment see it together, and nobody sees the past. */
+/** Concurrent Swarm observations are batched, but never return data older than requested. */
 import { expect } from 'chai';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,9 +14,9 @@ const nothing: Omit<SwarmSeen, 'seenAtMs'> = {
   ...{ nodes: [], services: [], networks: [], secrets: [], tasks: [] },
 };
 
-describe('a look at Swarm', () => {
+describe('the batched Swarm observer', () => {
   let nowMs: number;
-  /** What Docker was asked, in order. */
+  /** The queries sent to Docker, in order. */
   let asked: string[];
   let isDown: boolean;
   let look: SharedLook;
@@ -36,17 +36,17 @@ describe('a look at Swarm', () => {
     });
   });
 
-  it('is at one cluster when one asks', async () => {
+  it('queries only one cluster for a single request', async () => {
     await look.observe('orders');
     expect(asked).to.deep.equal(['orders']);
   });
 
-  it('is one at everything when several ask in the same turn', async () => {
+  it('queries all clusters once for several requests in the same event loop turn', async () => {
     await Promise.all([look.observe('orders'), look.observe('invoices'), look.observe('orders')]);
     expect(asked).to.deep.equal(['all']);
   });
 
-  it('is not shared with who asks after Docker was asked', async () => {
+  it('does not reuse a query that started before the request', async () => {
     const before = [look.observe('orders'), look.observe('invoices')];
     while (asked.length === 0) await new Promise(setImmediate);
     nowMs += 5;
@@ -56,7 +56,7 @@ describe('a look at Swarm', () => {
     expect(asked).to.deep.equal(['all', 'invoices']);
   });
 
-  it('is shared with who wants nothing newer', async () => {
+  it('reuses a query if the caller accepts its age', async () => {
     const first = await look.observe('orders', nowMs - 500);
     nowMs += 400;
     const second = await look.observe('invoices', nowMs - 500);
@@ -66,7 +66,7 @@ describe('a look at Swarm', () => {
     expect(asked).to.deep.equal(['all', 'all']);
   });
 
-  it('fails for all who share it, and is tried again by the next', async () => {
+  it('fails all requests in a batch and retries on the next request', async () => {
     isDown = true;
     const outcomes = await Promise.allSettled([look.observe('a', 900), look.observe('b', 900)]);
     expect(outcomes.map(({ status }) => status)).to.deep.equal(['rejected', 'rejected']);
@@ -76,7 +76,7 @@ describe('a look at Swarm', () => {
   });
 });
 
-describe('a look at everything', () => {
+describe('observing all clusters', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgswarm-look-'));
   const three = pairs(3);
   const standIn = new DockerStandIn(three);
@@ -89,7 +89,7 @@ describe('a look at everything', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('shows of each cluster what a look at it alone shows', async () => {
+  it('returns the same data as observing each cluster separately', async () => {
     const sight = await observeAll(docker, () => 7);
     for (const { name, swarm } of three) {
       const alone = await observeSwarm(docker, name, () => 7);
@@ -102,7 +102,7 @@ describe('a look at everything', () => {
     }
   });
 
-  it('shows of a cluster that has nothing yet the nodes and the networks', async () => {
+  it('returns the nodes and networks for a cluster that has no objects yet', async () => {
     const sight = await observeAll(docker, () => 7);
     expect(sight('new')).to.deep.equal(await observeSwarm(docker, 'new', () => 7));
     expect(sight('new').networks).to.have.length(3);

@@ -1,4 +1,7 @@
-/** Saving a file, as editors do it: in place, by a rename, by taking the old one away first. */
+/**
+ * Covers the ways in which editors save files: in place, by renaming, or by deleting and
+ * recreating.
+ */
 import { mkdtempSync, renameSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -47,7 +50,7 @@ describe('a watched folder', () => {
       return Promise.resolve();
     });
 
-  it('takes a file that is written in place, renamed, or taken away and made anew', async () => {
+  it('applies a file that is overwritten, renamed or recreated', async () => {
     await untilAccepted('first');
     writeFileSync(path(), 'in place');
     await untilAccepted('first', 'in place');
@@ -59,7 +62,7 @@ describe('a watched folder', () => {
     await untilAccepted('first', 'in place', 'renamed', 'anew');
   });
 
-  it('does not look at what editors keep beside it, nor at what is not there', async () => {
+  it("ignores editors' temporary files and dangling symlinks", async () => {
     await untilAccepted('first');
     symlinkSync('jane@host.1234', path('.#orders.yaml'));
     symlinkSync('nowhere', path('dangling.yaml'));
@@ -68,7 +71,7 @@ describe('a watched folder', () => {
     await untilAccepted('first', 'second');
   });
 
-  it('waits for the end of a file that is being written', async () => {
+  it('waits until a file is completely written', async () => {
     await untilAccepted('first');
     for (let part = 1; part <= 20; part += 1) {
       writeFileSync(path(), `part ${part}`);

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Suspicion } from '../../src/operator/cluster/suspicion';
 
-describe('a primary that has hung up', () => {
-  /** Swarm's answers in turn, the last again and again. */
+describe('polling Swarm after the primary disconnects', () => {
+  /** Runs the poller against the given sequence of Swarm responses. The last response repeats. */
   async function suspected(
     answers: readonly (boolean | Error)[],
     heardAtMs: () => number | null = () => null,
@@ -33,12 +33,12 @@ describe('a primary that has hung up', () => {
     return { asked, looks };
   }
 
-  it('is looked at as soon as Swarm says that its container has ended', async () => {
+  it('triggers reconciliation as soon as Swarm reports that the container exited', async () => {
     const silence = new Error('no leader');
     expect(await suspected([false, silence, false, true])).to.deep.equal({ asked: 4, looks: 1 });
   });
 
-  it('is not asked about any more when it has been heard again', async () => {
+  it('stops when the primary reports again', async () => {
     let heard = false;
     setTimeout(() => (heard = true), 50);
     const { asked, looks } = await suspected([false], () => (heard ? Infinity : null));
@@ -46,7 +46,7 @@ describe('a primary that has hung up', () => {
     expect(looks).to.equal(0);
   });
 
-  it('is not asked about when it is no primary', async () => {
+  it('does not start for a server that is not the primary', async () => {
     let asked = 0;
     const suspicion = new Suspicion({
       clock: { monotonicMs: () => performance.now() },

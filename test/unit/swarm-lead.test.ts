@@ -1,4 +1,6 @@
-/** The lead of the Swarm, away from primaries: only when nothing can go wrong, and never half done. */
+/**
+ * Swarm leadership moves away from primaries only when safe, and interrupted moves are completed.
+ */
 import { expect } from 'chai';
 import {
   badlyPlacedLead,
@@ -24,7 +26,7 @@ const node = (number: number, changes: Partial<NodeSeen> = {}): NodeSeen => ({
 const THREE = [node(1), node(2), node(3)];
 const on = (...numbers: readonly number[]): ReadonlySet<string> =>
   new Set(numbers.map((number) => `id${number}`));
-/** Keeps warnings. */
+/** Creates a logger that captures warnings. */
 const logger = (warned: (message: string) => void): Pick<Log, 'info' | 'warn'> => ({
   info: (() => undefined) as unknown as Log['info'],
   warn: ((message: string) => {
@@ -33,13 +35,13 @@ const logger = (warned: (message: string) => void): Pick<Log, 'info' | 'warn'> =
 });
 const labelled = (text: string): Pick<NodeSeen, 'labels'> => ({ labels: { [LEAD_LABEL]: text } });
 
-describe('the lead of the Swarm', () => {
+describe('Swarm leader placement', () => {
   const places: readonly [string, readonly NodeSeen[], ReadonlySet<string>, string | null][] = [
-    ['beside a primary', THREE, on(1), 'n1'],
-    ['away from the primary', THREE, on(2), null],
+    ["on a primary's node", THREE, on(1), 'n1'],
+    ['on a node without a primary', THREE, on(2), null],
     ['where every manager has a primary', THREE, on(1, 2, 3), null],
-    ['of two managers', [node(1), node(2), node(3, { isManager: false })], on(1), null],
-    ['while a manager is away', [node(1), node(2), node(3, { state: 'down' })], on(1), null],
+    ['with only two managers', [node(1), node(2), node(3, { isManager: false })], on(1), null],
+    ['while a manager is down', [node(1), node(2), node(3, { state: 'down' })], on(1), null],
   ];
   for (const [name, nodes, primaries, expected] of places) {
     it(`${name}: ${expected === null ? 'stays' : 'should move'}`, () => {
@@ -50,7 +52,7 @@ describe('the lead of the Swarm', () => {
   const kindOf = (nodes: readonly NodeSeen[], mayBegin: boolean): string | null =>
     leadMove(nodes, on(1), { mayBegin, now: NOW })?.kind ?? null;
 
-  it('moves only when it may, and not again within minutes', () => {
+  it('moves the leader only when allowed, and not twice within a few minutes', () => {
     expect(kindOf(THREE, true)).to.equal('begin');
     expect(kindOf(THREE, false)).to.equal(null);
     expect(kindOf([node(1), node(2, labelled(noteMoved(EARLIER))), node(3)], true)).to.equal(null);
@@ -59,14 +61,14 @@ describe('the lead of the Swarm', () => {
     );
   });
 
-  it('makes a node a manager again that was left a worker, and only one that it has demoted', () => {
+  it('promotes a worker only if an interrupted move demoted it', () => {
     const left = { isManager: false, ...labelled(noteMoving(LONG_AGO)) };
     expect(kindOf([node(1), node(2, left), node(3)], false)).to.equal('finish');
     const demoted = { isManager: false, ...labelled(noteMoved(LONG_AGO)) };
     expect(kindOf([node(1), node(2, demoted), node(3)], true)).to.equal(null);
   });
 
-  it('does one thing at a time, and goes on after an error', async () => {
+  it('runs one move at a time and resumes after an error', async () => {
     const calls: string[] = [];
     let fail: (error: Error) => void = () => undefined;
     const lead = new SwarmLead({
@@ -88,9 +90,6 @@ describe('the lead of the Swarm', () => {
     await first;
     const left = node(1, { isManager: false, ...labelled(noteMoving(NOW)) });
     await lead.consider([left, node(2), node(3)], on(1), false);
-    expect(calls.slice(1)).to.deep.equal([
-      'the lead of the Swarm could not be moved',
-      'finish id1',
-    ]);
+    expect(calls.slice(1)).to.deep.equal(['Could not transfer the Swarm leadership', 'finish id1']);
   });
 });

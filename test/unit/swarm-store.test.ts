@@ -14,7 +14,7 @@ const CONFIG = {
   Spec: { Name: 'pgswarm.spec.orders', Labels: { [PAYLOAD_LABEL]: '{"generation":3}' } },
 };
 
-describe('a record that Docker does not find', () => {
+describe('a record that Docker reports as not found', () => {
   let server: Server;
   let list: readonly unknown[] | null;
 
@@ -36,23 +36,23 @@ describe('a record that Docker does not find', () => {
     return await createStore(docker).read('pgswarm.spec.orders');
   };
 
-  it('is not there when the list has none of that name', async () => {
+  it('is absent if the listing does not contain it either', async () => {
     list = [{ ...CONFIG, Spec: { Name: 'pgswarm.spec.orders-eu' } }];
     expect(await read()).to.equal(null);
   });
 
-  it('is nothing to go by while Swarm elects a leader', async () => {
+  it('causes a transient error during a Swarm leader election', async () => {
     list = null;
     expect(await failureOf(read())).to.include({ kind: 'transient', code: 'SwarmWithoutLeader' });
   });
 
-  it('is read from the list when a leader has it after all', async () => {
+  it('is read from the listing if it appears there', async () => {
     list = [CONFIG];
     expect(await read()).to.deep.include({ version: 7, value: { generation: 3 } });
   });
 });
 
-describe('records of which one cannot be read', () => {
+describe('unreadable records', () => {
   const configs = [
     { ...CONFIG, Spec: { Name: 'a', Labels: { [PAYLOAD_LABEL]: '{"formatVersion":2}' } } },
     { ...CONFIG, Spec: { Name: 'b', Labels: { [PAYLOAD_LABEL]: 'broken' } } },
@@ -65,7 +65,7 @@ describe('records of which one cannot be read', () => {
       ),
   } as unknown as Docker;
 
-  it('are listed all the same', async () => {
+  it('are still listed', async () => {
     const records = await createStore(docker).list();
     expect(records.map(({ name, value }) => [name, value])).to.deep.equal([
       ['a', null],
@@ -74,7 +74,7 @@ describe('records of which one cannot be read', () => {
     ]);
   });
 
-  it('say why when they are asked for themselves', async () => {
+  it('cause a specific error when read individually', async () => {
     const store = createStore(docker);
     expect(await failureOf(store.read('a'))).to.include({ code: 'FormatTooNew' });
     expect(await failureOf(store.read('b'))).to.include({ code: 'RecordBroken' });

@@ -1,4 +1,4 @@
-/** The places of tablespaces in WAL, wherever in a segment their records lie. */
+/** Tests the removal of tablespace locations from WAL records at any offset in a segment. */
 import { expect } from 'chai';
 import { forgetLocations } from '../../src/adapters/postgres/tablespace-records';
 
@@ -6,7 +6,7 @@ const PAGE_BYTES = 8192;
 const SEGMENT_BYTES = 4 * PAGE_BYTES;
 const LOCATION = '/var/lib/pgswarm/data/tablespaces/fast';
 
-/** CRC-32C bit by bit. */
+/** Computes CRC-32C one bit at a time. */
 function crc(data: Buffer): number {
   let value = 0xffffffff;
   for (const byte of data) {
@@ -34,7 +34,9 @@ function createTablespace(location: string): Buffer {
 
 const filler = (bytes: number): Buffer => record(10, 0, Buffer.alloc(bytes, 'x'));
 
-/** As PostgreSQL writes it: each record at a multiple of eight, going on behind the next page's header. */
+/**
+ * Lays out records as PostgreSQL does, aligned to 8 bytes and continuing after each page header.
+ */
 function write(records: readonly Buffer[], segments: number): Buffer {
   const wal = Buffer.alloc(segments * SEGMENT_BYTES);
   const beginPage = (at: number, left: number): number => {
@@ -62,19 +64,19 @@ function write(records: readonly Buffer[], segments: number): Buffer {
   return wal;
 }
 
-/** So many small records, of 80 bytes each, and one with which it gets to any multiple of eight. */
+/** Returns filler records for about `bytes` bytes: 80-byte records, plus one for the remainder. */
 const upTo = (bytes: number): readonly Buffer[] => [
   ...Array.from({ length: Math.floor(bytes / 80) }, () => filler(54)),
   ...(bytes % 80 < 32 ? [] : [filler((bytes % 80) - 26)]),
 ];
 
-describe('WAL for a copy', () => {
-  it('names no place of a tablespace, wherever the record lies', () => {
+describe('removing tablespace locations from WAL', () => {
+  it('clears the location at any record offset', () => {
     for (let before = 0; before < PAGE_BYTES + 400; before += 8) {
       const rest = [filler(100), createTablespace(''), filler(9000 % 250)];
       const wal = write([...upTo(before), createTablespace(LOCATION), ...rest], 1);
       const { tablespaces, unfinished } = forgetLocations(wal, null);
-      expect(tablespaces, `behind ${before} bytes`).to.deep.equal([
+      expect(tablespaces, `after ${before} bytes`).to.deep.equal([
         { oid: '16400', location: LOCATION },
       ]);
       expect(unfinished).to.equal(null);
@@ -86,7 +88,7 @@ describe('WAL for a copy', () => {
     }
   });
 
-  it('is refused where the record lies across two segments', () => {
+  it('fails if the record spans two segments', () => {
     const own = createTablespace(LOCATION);
     let refused = 0;
     for (let before = SEGMENT_BYTES - 400; before < SEGMENT_BYTES; before += 8) {
@@ -106,14 +108,14 @@ describe('WAL for a copy', () => {
         continue;
       }
       expect(() => forgetLocations(second, unfinished), `${before}`).to.throw(
-        `with the directory ${LOCATION} lies across two segments`,
+        `for ${LOCATION} spans two WAL segments`,
       );
       refused += 1;
     }
     expect(refused).to.be.greaterThan(5);
   });
 
-  it('stays as it is when there is no tablespace in it, and where there is no WAL', () => {
+  it('leaves empty segments and WAL without tablespace records unchanged', () => {
     const wal = write(upTo(20_000), 1);
     const before = Buffer.from(wal);
     expect(forgetLocations(wal, null)).to.deep.equal({ tablespaces: [], unfinished: null });

@@ -1,4 +1,4 @@
-/** Tablespaces that follow their data directory: whole after a crash between any two steps. */
+/** Tablespaces that move with their data directory must survive a crash between any two steps. */
 import { promises as files } from 'node:fs';
 import {
   lstat,
@@ -25,7 +25,7 @@ import {
 const STEPS = ['mkdir', 'rename', 'rm', 'rmdir', 'symlink'] as const;
 const VERSION = 'PG_17_202406281';
 
-describe('the tablespaces of a data directory', () => {
+describe('moving tablespaces', () => {
   const sandbox = createSandbox();
   let volume = '';
   let data = '';
@@ -48,7 +48,7 @@ describe('the tablespaces of a data directory', () => {
 
   const at = (oid: string): string => join(volume, 'tablespaces', `t${oid}`);
 
-  /** The next steps work, and then the machine stops; false when it was done before. */
+  /** Simulates a crash after `steps` file operations. Returns false if the work finishes first. */
   async function isCutShortAfter(steps: number, work: () => Promise<void>): Promise<boolean> {
     let left = steps;
     for (const step of STEPS) {
@@ -94,24 +94,24 @@ describe('the tablespaces of a data directory', () => {
   const place = async (): Promise<void> => await placeTablespaces(data);
 
   for (const { name, from, work, next, expectIt } of [
-    { name: 'gathered', from: null, work: gather, next: gather, expectIt: expectWithin },
+    { name: 'moved in', from: null, work: gather, next: gather, expectIt: expectWithin },
     {
-      name: 'gathered, and then back',
+      name: 'moved in, then rolls back',
       from: null,
       work: gather,
       next: place,
       expectIt: expectInPlace,
     },
-    { name: 'put in place', from: gather, work: place, next: place, expectIt: expectInPlace },
+    { name: 'moved out', from: gather, work: place, next: place, expectIt: expectInPlace },
     {
-      name: 'put in place, and then back',
+      name: 'moved out, then rolls back',
       from: gather,
       work: place,
       next: gather,
       expectIt: expectWithin,
     },
   ]) {
-    it(`are whole when a crash comes while they are ${name}`, async () => {
+    it(`survives a crash while they are being ${name}`, async () => {
       for (let steps = 0; ; steps += 1) {
         await (from ?? place)();
         if (!(await isCutShortAfter(steps, work))) {
@@ -120,14 +120,14 @@ describe('the tablespaces of a data directory', () => {
         }
         await next();
         await expectIt();
-        // As at the beginning.
+        // Restore the initial state.
         await place();
         await expectInPlace();
       }
     });
   }
 
-  it('set aside what lies in their place and belongs to nobody', async () => {
+  it('renames orphaned files at the target location', async () => {
     await gather();
     await mkdir(join(at('16400'), VERSION, '7'), { recursive: true });
     await place();
@@ -135,14 +135,14 @@ describe('the tablespaces of a data directory', () => {
     expect(await readdir(join(at('16400'), `${VERSION}.left-over`))).to.deep.equal(['7']);
   });
 
-  it('forget one that was dropped while it was elsewhere', async () => {
+  it('skips a tablespace that was dropped while inside the data directory', async () => {
     await gather();
     await rm(join(data, 'pg_tblspc', '16400'), { recursive: true });
     await place();
     expect(await linkedTablespaces(data)).to.deep.equal([{ oid: '16401', location: at('16401') }]);
   });
 
-  it('get their directories in the data volume, and only there', async () => {
+  it('creates missing directories only inside the data volume', async () => {
     const wanted = [join(volume, 'new', 'one'), '/nowhere/else', tmpdir()];
     expect(await provideLocations(data, wanted)).to.deep.equal(['/nowhere/else']);
     expect(await readdir(join(volume, 'new'))).to.deep.equal(['one']);

@@ -1,4 +1,6 @@
-/** A watch that no leader answered was never given up: its time limit had been collected as garbage. */
+/**
+ * Regression: an unanswered watch never timed out because its signal had been garbage-collected.
+ */
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -11,10 +13,10 @@ const collectGarbage = (): void => {
   (runInNewContext('gc') as () => void)();
 };
 
-describe('a time limit beside other signals', () => {
-  it('strikes, though nobody holds it', async () => {
+describe('a timeout combined with other signals', () => {
+  it('fires even if nothing holds a reference to it', async () => {
     const struck = once(timeLimit(100, new AbortController().signal), 'abort');
-    // What was referred to weakly in this turn of the loop is kept until its end.
+    // Weakly referenced objects survive until the end of the current event loop turn.
     await new Promise(setImmediate);
     collectGarbage();
     const late = new Promise<'late'>((resolve) => setTimeout(resolve, 1_500, 'late'));
@@ -25,7 +27,7 @@ describe('a time limit beside other signals', () => {
     );
   });
 
-  it('reads what has arrived before it judges, after the program had to stand still', async () => {
+  it('processes pending input before firing after the event loop was blocked', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
@@ -36,7 +38,7 @@ describe('a time limit beside other signals', () => {
     socket.on('data', () => order.push('answer'));
     const limit = timeLimit(20);
     limit.addEventListener('abort', () => order.push('limit'));
-    // Neither the timer nor the answer can be seen before this is over.
+    // Block the event loop until both the timer and the response are pending.
     const isOver = performance.now() + 100;
     while (performance.now() < isOver);
     await once(limit, 'abort');
@@ -44,14 +46,14 @@ describe('a time limit beside other signals', () => {
     expect(order).to.deep.equal(['answer', 'limit']);
   });
 
-  it('ends with the first of the signals', () => {
+  it('aborts as soon as any of the signals aborts', () => {
     const [one, other] = [new AbortController(), new AbortController()];
     const limited = timeLimit(60_000, one.signal, other.signal);
     other.abort('hung up');
     expect(limited.reason).to.equal('hung up');
   });
 
-  it('is over with the answer, and strikes without one', async () => {
+  it('is cancelled by a result and fires otherwise', async () => {
     const signals: AbortSignal[] = [];
     const answer = await within(20, [], async (signal) => {
       signals.push(signal);

@@ -13,7 +13,9 @@ describe('the end of the WAL', () => {
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'pgswarm-wal-'))));
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  /** A segment of which so many pages were written; the others are `from` an older one. */
+  /**
+   * Writes a segment with `pages` current pages. The other pages are left over from segment `from`.
+   */
   function write(number: number, pages: number, { from = 0, timeline = 1 } = {}): void {
     const buffer = Buffer.alloc(SEGMENT_BYTES);
     for (let page = 0; page < SEGMENT_BYTES / PAGE_BYTES; page += 1) {
@@ -30,7 +32,7 @@ describe('the end of the WAL', () => {
     await walBytesFrom(directory, position(bytes));
 
   for (let pages = 1; pages <= 12; pages += 1) {
-    it(`is found behind page ${pages} of three segments and a recycled one`, async () => {
+    it(`is found after page ${pages} in three segments followed by a recycled segment`, async () => {
       for (let segment = 0; segment < 4; segment += 1) {
         write(5 + segment, Math.max(0, Math.min(4, pages - 4 * segment)), { from: 2 });
       }
@@ -45,7 +47,7 @@ describe('the end of the WAL', () => {
     expect(await bytesFrom(5 * SEGMENT_BYTES)).to.equal(3 * PAGE_BYTES);
   });
 
-  it('is not known without the WAL', async () => {
+  it('is unknown if the WAL is missing', async () => {
     expect(await bytesFrom(5 * SEGMENT_BYTES)).to.equal(null);
     write(6, 4);
     expect(await bytesFrom(5 * SEGMENT_BYTES)).to.equal(null);

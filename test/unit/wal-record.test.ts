@@ -14,24 +14,24 @@ describe('the end of a WAL record', () => {
     { name: 'is rounded up to 8 bytes', start: '0/1511A88', length: 114, end: '0/1511B00' },
     { name: 'may be the end of the page', start: '0/1511F88', length: 120, end: '0/1512000' },
     {
-      name: 'lies behind the header of the next page',
+      name: 'accounts for the header of the next page',
       start: '0/1511FE0',
       length: 114,
       end: '0/1512070',
     },
     {
-      name: 'lies behind the longer header of the next segment',
+      name: 'accounts for the longer header of the next segment',
       start: '0/1FFFFE0',
       length: 114,
       end: '0/2000080',
     },
     {
-      name: 'lies behind as many headers as there are pages',
+      name: 'accounts for the header of each page that the record spans',
       start: '0/1510028',
       length: 20000,
       end: '0/1514E78',
     },
-    { name: 'goes on after 4 GB', start: '0/FFFFFFE0', length: 114, end: '1/80' },
+    { name: 'can cross a 4 GB boundary', start: '0/FFFFFFE0', length: 114, end: '1/80' },
   ];
   for (const { name, start, length, end } of rows) {
     it(name, () => {

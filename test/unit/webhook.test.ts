@@ -22,7 +22,7 @@ describe('the webhook', () => {
     pushes = 0;
     secret = SECRET;
     server = createWebhookServer({
-      // A file ends with a line's end.
+      // Secret files usually end with a newline.
       secret: () => Promise.resolve(`${secret}\n`),
       pushed: () => {
         pushes += 1;
@@ -43,13 +43,13 @@ describe('the webhook', () => {
   const post = async (headers: Record<string, string>, body = BODY): Promise<number> =>
     (await fetch(url, { method: 'POST', headers, body })).status;
 
-  it('takes what is signed as GitHub and Gitea do, and what has GitLab’s token', async () => {
+  it('accepts GitHub and Gitea signatures and GitLab tokens', async () => {
     expect(await post(signed(SECRET))).to.equal(202);
     expect(await post({ 'x-gitlab-token': SECRET })).to.equal(202);
     expect(pushes).to.equal(2);
   });
 
-  it('refuses everything else, and looks at nothing then', async () => {
+  it('rejects other requests without triggering a poll', async () => {
     expect(await post(signed('another secret'))).to.equal(401);
     expect(await post(signed(SECRET), `${BODY} `)).to.equal(401);
     expect(await post({ 'x-hub-signature-256': 'sha256=' })).to.equal(401);
@@ -60,18 +60,19 @@ describe('the webhook', () => {
     expect(pushes).to.equal(0);
   });
 
-  it('takes nothing with an empty secret', async () => {
+  it('rejects all requests if the secret is empty', async () => {
     secret = '';
     expect(await post(signed(''))).to.equal(401);
     expect(await post({ 'x-gitlab-token': '' })).to.equal(401);
     expect(pushes).to.equal(0);
   });
 
-  it('takes bodies of GitHub’s size, and no larger ones', async () => {
+  it("accepts bodies up to GitHub's size limit", async () => {
     const large = 'x'.repeat(2 * 1024 ** 2);
     expect(await post(signed(SECRET, large), large)).to.equal(202);
     const tooLarge = 'x'.repeat(26 * 1024 ** 2);
-    // It is answered before it was sent: then some clients see the answer, and some a broken line.
+    // The server responds before the body is sent, so the client may see a connection error
+    // instead.
     const status = await post(signed(SECRET, tooLarge), tooLarge).catch(() => 413);
     expect(status).to.equal(413);
     expect(pushes).to.equal(1);

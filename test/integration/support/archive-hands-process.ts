@@ -1,4 +1,4 @@
-/** A process that answers PostgreSQL's archive and restore commands, and nothing else. */
+/** A standalone process that handles PostgreSQL's archive and restore commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createLogger } from 'winston';
 import { type Compression } from '../../../src/core/archive/stored-files';

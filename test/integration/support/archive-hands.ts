@@ -1,4 +1,6 @@
-/** The test's side of a process that answers archive and restore commands; killed at will. */
+/**
+ * Controls a child process that handles archive and restore commands and can be killed at any time.
+ */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -24,7 +26,7 @@ const repository = resolve(__dirname, '../../..');
 export class ArchiveHands {
   readonly #child: ChildProcess;
 
-  /** Returns when it answers. */
+  /** Starts the process and waits until it is ready. */
   static async begin(options: HandsOptions, identity = runAs()): Promise<ArchiveHands> {
     const hands = new ArchiveHands(options, identity);
     await once(hands.#child, 'message');
@@ -42,7 +44,7 @@ export class ArchiveHands {
     });
   }
 
-  /** Memory that it has now, and the most that it has had. */
+  /** Returns the current and peak resident memory. */
   residentMegabytes(): { readonly now: number; readonly most: number } {
     const status = readFileSync(`/proc/${this.#child.pid ?? 0}/status`, 'utf8');
     const megabytes = (field: string): number =>
@@ -50,20 +52,20 @@ export class ArchiveHands {
     return { now: megabytes('VmRSS'), most: megabytes('VmHWM') };
   }
 
-  /** Time that it and what it has started have had a processor for. */
+  /** Returns the CPU time used by the process and its children. */
   processorMs(): number {
     const own = processorTimes(`${this.#child.pid ?? 0}`).slice(0, 2);
     return sum(own) + childrenMs(`${this.#child.pid ?? 0}`);
   }
 
-  /** Returns when it has been heard. */
+  /** Sends a message and waits for the acknowledgement. */
   async tell(message: HandsMessage): Promise<void> {
     const heard = once(this.#child, 'message');
     this.#child.send(message);
     await heard;
   }
 
-  /** By SIGKILL, whatever it is doing. */
+  /** Kills the process with SIGKILL. */
   async kill(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     this.#child.kill('SIGKILL');
@@ -71,10 +73,10 @@ export class ArchiveHands {
   }
 }
 
-/** Time that processes have had which this one has started, and which have ended. */
+/** Returns the CPU time used by a process's exited children. */
 export const childrenMs = (pid: string): number => sum(processorTimes(pid).slice(2));
 
-/** In user mode, in the kernel, and the same of its children (proc(5)): in ticks of 10 ms. */
+/** Returns the user and system time of a process and its children. proc(5) uses 10 ms ticks. */
 function processorTimes(pid: string): readonly number[] {
   const status = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = status.slice(status.lastIndexOf(')') + 2).split(' ');

@@ -1,4 +1,4 @@
-/** The parts of an instance manager that deal with backups, as a process that can be killed. */
+/** Runs the instance manager's backup code in a child process that can be killed. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -52,7 +52,7 @@ export class BackupProcess {
   readonly #events = new EventEmitter();
   #calls = 0;
 
-  /** Ready when this returns: what an earlier one left has been cleared away. */
+  /** Starts the process and waits until it has cleaned up after its predecessor. */
   static async begin(
     options: BackupProcessOptions,
     environment: Readonly<Record<string, string>> = {},
@@ -82,7 +82,7 @@ export class BackupProcess {
     });
   }
 
-  /** Does one thing; `cancel` calls it off. */
+  /** Starts an operation that can be aborted with `cancel`. */
   begin<T>(order: Order): { readonly done: Promise<T>; readonly cancel: () => void } {
     this.#calls += 1;
     const call = this.#calls;
@@ -90,7 +90,7 @@ export class BackupProcess {
       this.#events.once(`done-${call}`, fulfil);
       this.#events.once(`failed-${call}`, reject);
       this.#child.once('exit', () =>
-        reject(new Failure('Killed', 'Killed', 'the process is gone')),
+        reject(new Failure('Killed', 'Killed', 'the backup process exited')),
       );
     });
     this.#child.send({ call, order });
@@ -106,7 +106,7 @@ export class BackupProcess {
     return progress;
   }
 
-  /** As the kernel ends a container: with all that it has started. */
+  /** Kills the process and all its descendants, as when a container is killed. */
   async end(): Promise<void> {
     const isOver = this.#child.exitCode !== null || this.#child.signalCode !== null;
     if (this.#child.pid !== undefined && !isOver) killTree(this.#child.pid);
@@ -115,7 +115,7 @@ export class BackupProcess {
 }
 
 function killTree(pid: number): void {
-  // Stopped first, it starts no more of them.
+  // Stop the process first, so that it cannot start more children.
   signal(pid, 'SIGSTOP');
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
   children.split(' ').filter(Boolean).map(Number).forEach(killTree);

@@ -1,4 +1,4 @@
-/** A PostgreSQL without an instance manager, with the roles that one would have made. */
+/** A standalone PostgreSQL server with the roles that an instance manager would create. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -78,7 +78,7 @@ export class BackupServer {
     this.start();
   }
 
-  /** A data directory that came from elsewhere. */
+  /** Configures a restored data directory for this server. */
   adopt(): void {
     this.#configure();
   }
@@ -94,13 +94,13 @@ export class BackupServer {
 
   sql(text: string, database = 'postgres'): string {
     const options = ['-X', '-A', '-t', '-q', '-v', 'ON_ERROR_STOP=1', '-U', 'postgres'];
-    // A name with a `=` in it would be a connection string.
+    // Quote the name, because psql treats a name containing `=` as a connection string.
     const name = database.replaceAll('\\', '\\\\').replaceAll("'", "\\'");
     const where = ['-h', this.home, '-p', String(this.port), '-d', `dbname='${name}'`];
     return this.run('psql', [...options, ...where, '-c', text]).trim();
   }
 
-  /** A client that writes one row after the other, until the answer is called. */
+  /** Starts a client that inserts rows continuously. Returns a function that stops it. */
   writes(): () => Promise<void> {
     const script = join(this.home, 'write.sql');
     writeFileSync(script, 'insert into written default values;\n\\sleep 5 ms\n');
@@ -133,7 +133,7 @@ export class BackupServer {
       ...this.#identity,
       cwd: '/',
       encoding: 'utf8',
-      // A server that is started keeps its descriptors open: a pipe would never end.
+      // The started server would inherit a pipe and keep it open indefinitely.
       stdio: name === 'pg_ctl' ? 'ignore' : 'pipe',
     });
   }

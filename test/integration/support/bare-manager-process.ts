@@ -1,6 +1,6 @@
 /**
- * A process that is an instance manager's PostgreSQL and guard, and nothing else: the test that has
- * started it says what to do, and is told of every change.
+ * A minimal instance manager that runs only PostgreSQL and the watchdog. It takes commands from the
+ * parent test and reports every state change.
  */
 import { messageOf, OperatingError } from '../../../src/core/errors';
 import { createLog } from '../../../src/adapters/log';

@@ -1,4 +1,4 @@
-/** The test's side of a process that is an instance manager's PostgreSQL and guard. */
+/** Controls a minimal instance manager process that runs only PostgreSQL and the watchdog. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -37,7 +37,7 @@ export class BareManager {
   #calls = 0;
   #log = '';
 
-  /** Resolves when the guard guards. */
+  /** Starts the process and waits until the watchdog is active. */
   static async begin(directory: string, binDirectory: string, port: number): Promise<BareManager> {
     const manager = new BareManager(directory, binDirectory, port);
     await manager.until(({ isGuarded }) => isGuarded);
@@ -66,7 +66,7 @@ export class BareManager {
     return this.#child.pid ?? 0;
   }
 
-  /** The guard is the one child that carries its program's name. */
+  /** Finds the watchdog among the child processes by its command line. */
   get guardPid(): number {
     const isGuard = (pid: string): boolean => {
       try {
@@ -88,7 +88,9 @@ export class BareManager {
     return this.history.at(-1);
   }
 
-  /** Rejects with the error that the process has met. Calls are begun in the order of their making. */
+  /**
+   * Sends a command, and rejects if it fails. Commands start in the order in which they are sent.
+   */
   async call(call: Call): Promise<void> {
     this.#calls += 1;
     const id = this.#calls;
@@ -98,7 +100,7 @@ export class BareManager {
     if (failure !== null) throw new OperatingError('transient', failure.code, failure.message);
   }
 
-  /** The state as it is seen now, or later, that is as wanted. */
+  /** Waits until the current state satisfies the predicate. */
   async until(isAsWanted: (seen: Seen) => boolean): Promise<Seen> {
     for (const giveUpAtMs = performance.now() + PATIENCE_MS; ;) {
       const last = this.last;
@@ -111,7 +113,7 @@ export class BareManager {
     this.#child.kill(signal);
   }
 
-  /** Signal or exit code. */
+  /** Waits for the process to exit and returns its signal or exit code. */
   async ended(): Promise<string | number | null> {
     const { exitCode, signalCode } = this.#child;
     if (exitCode === null && signalCode === null) await once(this.#child, 'exit');
@@ -138,7 +140,7 @@ export class BareManager {
       const timer = setTimeout(() => {
         this.#listeners.delete(done);
         const last = JSON.stringify(this.last);
-        failed(new Error(`not seen what was waited for; last: ${last}\n${this.#log}`));
+        failed(new Error(`timed out waiting for a state; last state: ${last}\n${this.#log}`));
       }, timeoutMs);
       this.#listeners.add(done);
     });

@@ -1,4 +1,4 @@
-/** A data directory in a temporary place, run by a bare manager, and clients of it. */
+/** A temporary data directory, with helpers to run PostgreSQL and clients on it. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -30,7 +30,7 @@ export class BareServer {
   readonly #identity = runAs() ?? {};
   readonly #helpers: ChildProcess[] = [];
 
-  /** An initialised data directory, not started. */
+  /** Initialises a data directory without starting PostgreSQL. */
   static async create(binDirectory: string): Promise<BareServer> {
     return new BareServer(binDirectory, await freePort());
   }
@@ -55,7 +55,7 @@ export class BareServer {
     appendFileSync(join(this.directory, 'postgresql.conf'), settings.join('\n'));
   }
 
-  /** For clients on this machine. */
+  /** The socket address for local clients. */
   get address(): { readonly socketDirectory: string; readonly port: number } {
     return { socketDirectory: this.directory, port: this.#port };
   }
@@ -68,7 +68,7 @@ export class BareServer {
     return processesIn(this.directory);
   }
 
-  /** Without a manager; ended by `quiet`. */
+  /** Starts PostgreSQL without an instance manager. Call `quiet` to stop it. */
   async start(): Promise<void> {
     const postgres = this.#helpProgram('postgres', ['-D', this.directory]);
     await until(() => this.#status === 'ready' || postgres.exitCode !== null);
@@ -78,7 +78,7 @@ export class BareServer {
     return await BareManager.begin(this.directory, this.#binDirectory, this.#port);
   }
 
-  /** When the last process of PostgreSQL was gone. */
+  /** Waits until all PostgreSQL processes have exited, and returns that time. */
   async gone(): Promise<number> {
     await until(() => this.processes.length === 0);
     return performance.now();
@@ -88,7 +88,7 @@ export class BareServer {
     return this.#run('psql', [...this.#psqlOptions, '-d', database, '-c', text]).trim();
   }
 
-  /** Sessions that write as fast as they can. */
+  /** Starts sessions that write as fast as possible. */
   async write(sessions: number): Promise<void> {
     this.sql('create table if not exists written (n int)');
     const script = join(this.#root, 'write.sql');
@@ -101,7 +101,7 @@ export class BareServer {
     await until(() => Number(this.sql(count)) === sessions);
   }
 
-  /** A backend that never waits, so that it does not notice the postmaster's death. */
+  /** Starts a backend that never waits, so it does not notice if the postmaster dies. */
   async busyBackend(): Promise<number> {
     this.#helpProgram('psql', [...this.#psqlOptions, '-c', 'do $$ begin loop end loop; end $$']);
     const busy = "select pid from pg_stat_activity where query like 'do %' and state = 'active'";
@@ -109,7 +109,7 @@ export class BareServer {
     return Number(this.sql(busy));
   }
 
-  /** A fast stop waits for every walsender, as long as its standby does not break the connection. */
+  /** Connects a standby and freezes it. A fast shutdown then waits for its WAL sender. */
   async silentStandby(): Promise<void> {
     const received = mkdtempSync(join(this.#root, 'received-'));
     this.#own(received);
@@ -121,7 +121,7 @@ export class BareServer {
     standby.kill('SIGSTOP');
   }
 
-  /** Another program, outside of the data directory, of the same user. */
+  /** Starts a program as the same user, outside the data directory. */
   help(program: string, programArguments: readonly string[]): ChildProcess {
     const child = spawn(program, programArguments, {
       ...this.#identity,
@@ -132,7 +132,7 @@ export class BareServer {
     return child;
   }
 
-  /** Ends the clients. */
+  /** Kills all helper processes. */
   async quiet(): Promise<void> {
     for (const helper of this.#helpers.splice(0)) {
       helper.kill('SIGKILL');
@@ -140,7 +140,7 @@ export class BareServer {
     }
   }
 
-  /** Ends everything that is left of this manager, in whatever state it is. */
+  /** Kills the instance manager, its watchdog and PostgreSQL, even if they are frozen. */
   async end(manager: BareManager): Promise<void> {
     await this.quiet();
     const left = [manager.guardPid, manager.pid, ...this.processes];
@@ -183,18 +183,18 @@ export class BareServer {
   }
 }
 
-/** To a process that may have gone: backends come and go. */
+/** Sends a signal to a process that may already have exited. */
 export function signal(pid: number, name: NodeJS.Signals): void {
   try {
     if (pid > 0) process.kill(pid, name);
   } catch {
-    // Gone.
+    // The process has already exited.
   }
 }
 
 export async function until(isSo: () => boolean): Promise<void> {
   for (const giveUpAtMs = performance.now() + PATIENCE_MS; !isSo();) {
-    if (performance.now() > giveUpAtMs) throw new Error(`did not happen: ${String(isSo)}`);
+    if (performance.now() > giveUpAtMs) throw new Error(`timed out waiting for: ${String(isSo)}`);
     await sleep(POLL_MS);
   }
 }

@@ -1,20 +1,20 @@
-/** As much of Docker's API as Prometheus asks for to find the tasks of a Swarm, on a unix socket. */
+/** A fake Docker API on a Unix socket, sufficient for Prometheus to discover Swarm tasks. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { CLUSTER_LABEL, CONTROL_NETWORK, SERVER_LABEL } from '../../../src/core/names';
 
 export interface TaskThere {
   readonly service: string;
-  /** Its address on the control network. */
+  /** The task's address on the control network. */
   readonly address: string;
   readonly node: string;
-  /** null: it is no instance of ours. */
+  /** The pgswarm server that the task runs, or null for other tasks. */
   readonly server: { readonly cluster: string; readonly name: string } | null;
-  /** Published on the node. */
+  /** The port published on the node, if any. */
   readonly port: number | null;
 }
 
-/** Listens; every task has an address on another network, too. */
+/** Starts the server. Every task also gets an address on an unrelated network. */
 export async function dockerOfTasks(socket: string, tasks: readonly TaskThere[]): Promise<Server> {
   const answers: Readonly<Record<string, unknown>> = {
     tasks: tasks.map(taskOf),

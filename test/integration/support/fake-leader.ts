@@ -1,4 +1,4 @@
-/** A leader that assigns what the test says, and remembers what the instances report. */
+/** A fake leading operator that sends the test's assignments and records all reports. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -27,7 +27,7 @@ export interface TimedReport {
 export class FakeLeader {
   readonly key: Buffer;
   readonly history: TimedReport[] = [];
-  /** Told to every server with its next answer. */
+  /** This value is included in every heartbeat response. */
   archivePauseMs: number | null = null;
   offSite: HeartbeatAnswer['offSite'];
   readonly #settings: InstanceSettings;
@@ -79,7 +79,7 @@ export class FakeLeader {
     this.#notify();
   }
 
-  /** As if this server had never been heard of, nor assigned anything. */
+  /** Discards a server's assignment and reports. */
   forget(server: string): void {
     this.#assignments.delete(server);
     this.history.splice(
@@ -93,7 +93,7 @@ export class FakeLeader {
     return this.history.findLast(({ report }) => report.server === server)?.report ?? null;
   }
 
-  /** The first report of a server from now on, or the last one, that is as wanted. */
+  /** Waits for a matching report, starting with the server's most recent report. */
   async until(
     server: string,
     isAsWanted: (report: Report) => boolean,
@@ -108,14 +108,14 @@ export class FakeLeader {
       seen = this.history.length;
       await this.#change(deadline, () => {
         const last = JSON.stringify(this.last(server), null, 1);
-        return `${server} did not report what was waited for; last: ${last}`;
+        return `timed out waiting for a matching report from ${server}; last report: ${last}`;
       });
     }
   }
 
   /**
-   * As before a switchover: a primary is reported as stopped once it writes no more, which is before
-   * its standby has the end of its WAL.
+   * Stops the primary for a switchover and waits for the target to replay all WAL. A primary
+   * reports that it has stopped before its standby has received the end of the WAL.
    */
   async stopFor(target: string, primary: string, timeoutMs?: number): Promise<void> {
     this.assign(primary, { kind: 'stop', because: 'test' });
@@ -125,7 +125,8 @@ export class FakeLeader {
       timeoutMs,
     );
     const control = report.postgres.state === 'stopped' ? report.postgres.control : null;
-    if (control?.clusterState !== 'shut down') throw new Error(`${primary} did not stop in order`);
+    if (control?.clusterState !== 'shut down')
+      throw new Error(`${primary} did not shut down cleanly`);
     await this.until(
       target,
       ({ postgres }) =>
@@ -179,7 +180,7 @@ export class FakeLeader {
     this.#notify();
     const assignment = this.#assignments.get(report.server);
     const offSite = this.offSite === undefined ? '' : `,"offSite":${JSON.stringify(this.offSite)}`;
-    // No lease: the contracts that are assigned here need none.
+    // The assignments in these tests do not require a lease.
     return assignment === undefined
       ? null
       : `{"assignment":${assignment},"leaseMs":null,"positions":{},"archivePauseMs":${this.archivePauseMs}${offSite}}`;

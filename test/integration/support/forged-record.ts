@@ -1,4 +1,4 @@
-/** Records of WAL as PostgreSQL writes them, which are the same on every timeline. */
+/** Builds valid WAL records whose content is independent of the timeline. */
 
 /** Layout: `XLogRecord` in access/xlogrecord.h. */
 const RECORD_BYTES = 24;
@@ -6,7 +6,7 @@ const CRC_OFFSET = 20;
 /** `switch` ends a segment, `noop` does nothing (catalog/pg_control.h). */
 const KINDS = { switch: 0x40, noop: 0x20 } as const;
 
-/** One that recovery takes for the next record behind the one at that position. */
+/** Builds a record that recovery accepts as the successor of the record at `previous`. */
 export function forgedRecord(kind: keyof typeof KINDS, previous: bigint): Buffer {
   const record = Buffer.alloc(RECORD_BYTES);
   record.writeUInt32LE(RECORD_BYTES, 0);
@@ -16,7 +16,7 @@ export function forgedRecord(kind: keyof typeof KINDS, previous: bigint): Buffer
   return record;
 }
 
-/** Castagnoli's polynomial, bit by bit: it is only for a few bytes. */
+/** Computes CRC-32C one bit at a time, which is fast enough for a few bytes. */
 function crc32c(bytes: Buffer): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {

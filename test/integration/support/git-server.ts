@@ -1,4 +1,4 @@
-/** Git servers as people run them, each started by the test, and a colleague who pushes. */
+/** Real Git servers for tests, and a working copy that pushes to them. */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpServer, type IncomingMessage, type Server } from 'node:http';
@@ -23,7 +23,7 @@ export function git(folder: string, ...args: readonly string[]): string {
   return result.stdout.trim();
 }
 
-/** A bare repository, with what a server may be asked for. */
+/** Creates a bare repository that allows partial clones and HTTP pushes. */
 export function makeRepository(path: string): void {
   mkdirSync(path, { recursive: true });
   git(path, 'init', '-q', '--bare', '--initial-branch=main');
@@ -32,7 +32,7 @@ export function makeRepository(path: string): void {
   git(path, 'config', 'receive.autogc', 'false');
 }
 
-/** Somebody who works on the repository from elsewhere. */
+/** Simulates a user with a separate working copy. */
 export class Colleague {
   readonly folder: string;
 
@@ -41,7 +41,7 @@ export class Colleague {
     mkdirSync(folder, { recursive: true });
     git(folder, 'init', '-q', '--initial-branch=main');
     git(folder, 'remote', 'add', 'origin', repository);
-    // It would still tidy up while the test takes the folder away.
+    // Background garbage collection would race with the removal of the directory.
     git(folder, 'config', 'gc.auto', '0');
   }
 
@@ -56,7 +56,7 @@ export class Colleague {
     return this;
   }
 
-  /** Commits everything and pushes it; the commit's id. */
+  /** Commits and pushes all changes, and returns the commit ID. */
   push(message: string, ...more: readonly string[]): string {
     git(this.folder, 'add', '-A');
     git(this.folder, 'commit', '-q', '--allow-empty', '-m', message);
@@ -76,7 +76,7 @@ export interface GitServer {
   stop(): Promise<void>;
 }
 
-/** `git daemon`, which lets everybody push. */
+/** Starts `git daemon` with anonymous pushes enabled. */
 export async function startDaemon(
   base: string,
   { host = '127.0.0.1', port }: { readonly host?: string; readonly port?: number } = {},
@@ -103,7 +103,7 @@ async function untilItListens(port: number, host: string): Promise<void> {
     if (isOpen) return;
     await pause(50);
   }
-  throw new Error(`nothing listens on port ${port}`);
+  throw new Error(`timed out waiting for a listener on port ${port}`);
 }
 
 async function endGroup(child: ChildProcess): Promise<void> {
@@ -112,7 +112,7 @@ async function endGroup(child: ChildProcess): Promise<void> {
   await ended;
 }
 
-/** `git http-backend`, as behind any web server; only with the token. */
+/** Serves `git http-backend` over HTTP with token authentication. */
 export async function startHttp(base: string, token: string): Promise<GitServer> {
   const server: Server = createHttpServer((request, response) => {
     const [, basic = ''] = (request.headers.authorization ?? '').split('Basic ');

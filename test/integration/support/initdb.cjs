@@ -1,8 +1,7 @@
 #!/usr/bin/env node
 /**
- * `initdb` for the tests, in the place of PostgreSQL's own: of each set of options it makes one data
- * directory, and then copies that one, as PostgreSQL's own tests do (INITDB_TEMPLATE). Every copy gets a
- * system identifier of its own, as a new database cluster has.
+ * A faster replacement for `initdb` in tests. It creates one template per set of options and copies
+ * it, as PostgreSQL's own tests do (INITDB_TEMPLATE). Each copy gets a unique system identifier.
  */
 'use strict';
 const { execFileSync, spawnSync } = require('node:child_process');
@@ -23,7 +22,7 @@ if (isToBeFilled) {
   process.exitCode = spawnSync(INITDB, options, { stdio: 'inherit' }).status ?? 1;
 }
 
-/** Several may make it at the same time: the first one stays. */
+/** Returns the template, creating it if necessary. If several processes race, the first wins. */
 function templateOf(others) {
   const key = createHash('sha256').update(JSON.stringify(others)).digest('hex').slice(0, 12);
   const template = `/tmp/initdb-${process.getuid()}-${key}`;
@@ -42,11 +41,11 @@ function copy(template, to) {
   fs.mkdirSync(to, { recursive: true });
   fs.chmodSync(to, 0o700);
   execFileSync('cp', ['-a', `${template}/.`, to]);
-  // It is in the control file, whose checksum follows what it covers, and in the header of each WAL file.
+  // The system identifier is stored in each WAL segment header and in the checksummed control file.
   const control = join(to, 'global/pg_control');
   const content = fs.readFileSync(control);
   const covered = lengthCovered(content);
-  // The upper half is the time, as PostgreSQL has made it.
+  // Keep the upper half of the identifier, which is a timestamp.
   randomBytes(4).copy(content);
   const identifier = content.subarray(0, 8);
   content.writeUInt32LE(crc32c(content.subarray(0, covered)), covered);
@@ -66,7 +65,7 @@ function lengthCovered(content) {
   throw new Error('pg_control has no checksum');
 }
 
-/** As in PostgreSQL's `port/pg_crc32c.h`. */
+/** Computes CRC-32C as defined in PostgreSQL's `port/pg_crc32c.h`. */
 function crc32c(bytes) {
   let crc = 0xffffffff;
   for (const byte of bytes) {

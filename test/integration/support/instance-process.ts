@@ -1,4 +1,4 @@
-/** Instance managers as processes of the user postgres, each with its volumes in a directory. */
+/** Runs instance managers as the postgres user, with directories in place of volumes. */
 import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -23,11 +23,14 @@ export interface InstanceOptions {
   readonly key: Buffer;
   readonly leaderPort: number;
   readonly binDirectory: string;
-  /** Where it sees its data volume, as in a container; needs root and namespaces. Absent: where it is. */
+  /**
+   * If set, the data volume is mounted at this path, as in a container. Requires root and
+   * namespaces.
+   */
   readonly dataPath?: string;
 }
 
-/** Where PostgreSQL's programs are; null when there are none. */
+/** Returns the directory of the PostgreSQL binaries, or null if they are not installed. */
 export function findBinDirectory(): string | null {
   const given = process.env['PGSWARM_PG_BIN'];
   if (given !== undefined) return given;
@@ -37,7 +40,9 @@ export function findBinDirectory(): string | null {
   return newest === undefined ? null : join(base, newest, 'bin');
 }
 
-/** PostgreSQL refuses to run as root: then the instances run as the user postgres. */
+/**
+ * Returns the user to run instances as. PostgreSQL refuses to run as root, so root uses postgres.
+ */
 export function runAs(): { readonly uid?: number; readonly gid?: number } | null {
   if (process.getuid?.() !== 0) return process.env['USER'] === 'postgres' ? {} : null;
   try {
@@ -49,7 +54,7 @@ export function runAs(): { readonly uid?: number; readonly gid?: number } | null
   }
 }
 
-/** The sources, or the built program when PGSWARM_DIST says where it is. */
+/** Returns the command that runs the sources, or the compiled program if PGSWARM_DIST is set. */
 function commandLine(): readonly string[] {
   const built = process.env['PGSWARM_DIST'];
   if (built !== undefined) return [process.execPath, resolve(built, 'main.js'), 'instance'];
@@ -78,7 +83,7 @@ export class InstanceProcess {
   port = 0;
   httpPort = 0;
   peerPort = 0;
-  /** Further variables of its environment, from its next start on. */
+  /** Additional environment variables, which take effect at the next start. */
   variables: Readonly<Record<string, string>> = {};
 
   constructor(options: InstanceOptions) {
@@ -116,7 +121,7 @@ export class InstanceProcess {
       this.httpPort = await freePort();
       this.peerPort = await freePort();
     }
-    // As the entrypoint of the image does it: the lock is held by everything below this shell.
+    // As in the image's entrypoint, all descendants of this shell inherit the lock.
     const script = 'exec 200>>"$0/.lock"; flock 200; export PGSWARM_LOCK_FD=200; exec "$@"';
     const command = ['bash', '-c', script, this.volume, ...commandLine()];
     const [program = '', ...rest] = dataPath === undefined ? command : this.#inPlace(command);
@@ -149,7 +154,7 @@ export class InstanceProcess {
     this.#child.stderr?.pipe(log);
   }
 
-  /** As in a container: its volume is where all servers have theirs, and it sees its own processes only. */
+  /** Wraps a command in mount and PID namespaces, so that all servers see the same data path. */
   #inPlace(command: readonly string[]): readonly string[] {
     const { dataPath = '' } = this.#options;
     const { uid, gid } = this.#identity;
@@ -165,7 +170,7 @@ export class InstanceProcess {
     this.#child?.kill(signal);
   }
 
-  /** As the kernel does it to a container: every process that holds the volume's lock dies. */
+  /** Simulates a killed container by killing every process that holds the volume lock. */
   async die(): Promise<void> {
     const lock = join(this.volume, '.lock');
     for (let pids = holdersOf(lock); pids.length > 0; pids = holdersOf(lock)) {
@@ -184,7 +189,7 @@ export class InstanceProcess {
     this.#directory(join('data', name));
   }
 
-  /** Exit code, or the signal that ended it. */
+  /** Waits for the process to exit and returns its exit code or signal. */
   async ended(): Promise<number | string> {
     const child = this.#child;
     if (child === null) return 0;
@@ -192,7 +197,7 @@ export class InstanceProcess {
     return child.exitCode ?? child.signalCode ?? 'unknown';
   }
 
-  /** `options`: parameters of the session, as in PGOPTIONS. */
+  /** Runs SQL with psql. `options` sets session parameters in PGOPTIONS format. */
   async sql(text: string, { database = 'postgres', options = '' } = {}): Promise<string> {
     const place = `dbname=${database} options='${options.replaceAll('\\', '\\\\')}'`;
     const { stdout } = await this.#run('psql', [
@@ -243,7 +248,7 @@ export class InstanceProcess {
   }
 }
 
-/** PostgreSQL's commands for the archive come and go. */
+/** Ignores processes that have already exited, such as short-lived archive commands. */
 function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');

@@ -1,4 +1,4 @@
-// Preloaded into an instance manager: its file systems have as much room as a file says.
+// Preloaded into an instance manager to fake the free disk space with a value read from a file.
 const { existsSync, readFileSync, promises } = require('node:fs');
 
 const { statfs } = promises;

@@ -1,4 +1,4 @@
-/** A real operator in this process, over a store in memory and a Swarm that does as it is told. */
+/** Runs a real operator in this process, with an in-memory store and a simulated Swarm. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo } from 'node:net';
@@ -27,14 +27,14 @@ const log = createLogger({ silent: true });
 export interface OperatorHere {
   readonly metrics: OperatorMetrics;
   readonly leadership: Leadership;
-  /** Where instances report, and other operators pass questions on. */
+  /** The port for heartbeats and forwarded requests. */
   readonly port: number;
-  /** What the CLI and the web page may ask. */
+  /** The API routes for the CLI and the web page. */
   readonly routes: readonly Route[];
   readonly stop: () => Promise<void>;
 }
 
-/** Leads the cluster of the situation from its first moment on, with the PostgreSQL that is here. */
+/** Starts an operator for the given cluster, using the locally installed PostgreSQL version. */
 export async function operatorHere(wanted: Situation, key: Buffer): Promise<OperatorHere> {
   const { record } = wanted;
   const version = (await majorVersion(findBinDirectory() ?? '')) as PostgresVersion;

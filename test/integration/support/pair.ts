@@ -1,4 +1,4 @@
-/** Two instance managers with real PostgreSQL, told what the operator would tell them. */
+/** A primary and a standby with real PostgreSQL, controlled by a fake leader. */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,7 +32,7 @@ export class Pair {
   #servers: Readonly<Record<PairName, InstanceProcess>> | null = null;
   #systemIdentifier = '';
   #primary: PairName = 'pg1';
-  /** There are failover slots, and their subscribers wait for the standby. */
+  /** Whether there are failover slots whose subscribers must wait for the standby. */
   isSubscribed = false;
 
   constructor(binDirectory: string, settings: InstanceSettings) {
@@ -84,7 +84,7 @@ export class Pair {
     await this.leader.until('pg2', isStreaming, PATIENCE_MS);
   }
 
-  /** The old primary is a standby of the new one when this returns. */
+  /** Switches over and waits until the old primary is streaming from the new primary. */
   async switchover(): Promise<void> {
     const [old, next] = [this.#primary, other(this.#primary)];
     await this.leader.stopFor(next, old, PATIENCE_MS);
@@ -96,7 +96,7 @@ export class Pair {
     await this.leader.until(old, isFollowing(report), PATIENCE_MS);
   }
 
-  /** The primary is killed with all that belongs to it; it is a standby of the other one when this returns. */
+  /** Kills the primary, promotes the standby, and waits until the old primary has rejoined. */
   async failover(): Promise<void> {
     const [old, next] = [this.#primary, other(this.#primary)];
     await this.server(old).die();
@@ -109,7 +109,7 @@ export class Pair {
     await this.leader.until(old, isFollowing(report), PATIENCE_MS);
   }
 
-  /** The standby has all that the primary has written until now. */
+  /** Waits until the standby has replayed all WAL written so far. */
   async untilReplayed(): Promise<void> {
     const lsn = await this.primary.sql('select pg_current_wal_flush_lsn()');
     const isSo = `select pg_last_wal_replay_lsn() >= '${lsn}'::pg_lsn`;
@@ -123,7 +123,7 @@ export class Pair {
     else console.log(`      kept: ${this.#root}`);
   }
 
-  /** Both are told again what they are, and something besides. */
+  /** Reassigns the current roles with additional task fields. */
   tell(
     primary: Partial<Extract<Task, { kind: 'primary' }>> = {},
     standby: Partial<Extract<Task, { kind: 'standby' }>> = {},

@@ -1,4 +1,4 @@
-/** Debian's Prometheus, unpacked by test/run.sh, or one that is installed. */
+/** Runs Debian's Prometheus as unpacked by test/run.sh, or an installed Prometheus. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -8,13 +8,13 @@ import { freePort } from '../../support/free-port';
 
 const UNPACKED = resolve(__dirname, '../../../.build/prometheus/usr/bin');
 
-/** Folder with both of its programs; null when there are none. */
+/** Returns the directory that contains prometheus and promtool, or null. */
 export const findPrometheus = (): string | null =>
   [UNPACKED, ...(process.env['PATH'] ?? '').split(delimiter)].find((folder) =>
     ['prometheus', 'promtool'].every((name) => existsSync(join(folder, name))),
   ) ?? null;
 
-/** What promtool says; rejects when it finds something. */
+/** Runs promtool and returns its output. Rejects if it reports a problem. */
 export async function promtool(
   programs: string,
   options: readonly string[],
@@ -27,7 +27,7 @@ export async function promtool(
   child.stdin?.end(input);
   const [code] = (await once(child, 'close')) as [number];
   if (code !== 0 || /error|lint|should/i.test(said)) {
-    throw new Error(`promtool ${options.join(' ')} has ended with ${String(code)}: ${said}`);
+    throw new Error(`promtool ${options.join(' ')} exited with status ${String(code)}: ${said}`);
   }
   return said;
 }
@@ -37,7 +37,10 @@ export interface Series {
   readonly value: readonly [number, string];
 }
 
-/** Runs with the configuration of manifests/monitoring, but for where and how often it looks. */
+/**
+ * Runs Prometheus with the configuration in manifests/monitoring, adjusting addresses and
+ * intervals.
+ */
 export class Prometheus {
   readonly #child: ChildProcess | null;
   readonly #url: string;
@@ -47,7 +50,7 @@ export class Prometheus {
     this.#url = url;
   }
 
-  /** One that somebody else has started. */
+  /** Connects to a Prometheus server that is already running. */
   static at(url: string): Prometheus {
     return new Prometheus(null, url);
   }
@@ -81,13 +84,13 @@ export class Prometheus {
     await once(this.#child, 'exit');
   }
 
-  /** What an expression is now; rejects when it is none. */
+  /** Evaluates an instant query. Rejects if the expression is invalid. */
   async query(expression: string): Promise<readonly Series[]> {
     const found = await this.#get(`query?query=${encodeURIComponent(expression)}`);
     return (found as { result: readonly Series[] }).result;
   }
 
-  /** The only value of an expression. */
+  /** Evaluates an expression that must return exactly one series. */
   async value(expression: string): Promise<number> {
     const [first, ...others] = await this.query(expression);
     if (first === undefined || others.length > 0) {
@@ -96,7 +99,7 @@ export class Prometheus {
     return Number(first.value[1]);
   }
 
-  /** Every alert with the health of its rule: `ok` once it was evaluated. */
+  /** Lists the alert rules. A rule's health is `ok` once it has been evaluated. */
   async rules(): Promise<readonly { readonly name: string; readonly health: string }[]> {
     const { groups } = (await this.#get('rules')) as {
       groups: readonly { rules: readonly { name: string; health: string }[] }[];
@@ -108,6 +111,6 @@ export class Prometheus {
     const response = await fetch(`${this.#url}/api/v1/${path}`);
     const answer = (await response.json()) as { status: string; data: unknown; error?: string };
     if (answer.status === 'success') return answer.data;
-    throw new Error(`Prometheus has refused ${decodeURIComponent(path)}: ${answer.error ?? ''}`);
+    throw new Error(`Prometheus rejected ${decodeURIComponent(path)}: ${answer.error ?? ''}`);
   }
 }

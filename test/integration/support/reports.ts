@@ -1,4 +1,4 @@
-/** What tests wait for in the reports of instance managers. */
+/** Predicates for waiting on instance manager reports. */
 import { type Report } from '../../../src/core/protocol';
 import { isStreaming as streams } from '../../../src/instance/postgres/stream-failures';
 
@@ -10,7 +10,7 @@ export const isStreaming = ({ postgres }: Report): boolean =>
 const timelineOf = ({ postgres }: Report): number | null =>
   'timeline' in postgres ? postgres.timeline : null;
 
-/** A stream of the timeline before ends where the primary's begins, and is begun again. */
+/** Also compares timelines, because streaming restarts when a standby reaches a timeline switch. */
 export const isFollowing =
   (primary: Report) =>
   (report: Report): boolean =>

@@ -1,6 +1,6 @@
 /**
- * A process that restores copies and nothing else, as an instance manager would: PostgreSQL does not
- * run as root, and a process can be killed. The test's side of it is `restorer.ts`.
+ * Runs scratch restores as an instance manager would. A separate process can run as a non-root user
+ * and can be killed. Tests control it through `restorer.ts`.
  */
 import { cp } from 'node:fs/promises';
 import { createLog } from '../../../src/adapters/log';

@@ -1,4 +1,4 @@
-/** The test's side of a process that restores copies. */
+/** Controls a child process that runs scratch restores. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
@@ -9,7 +9,7 @@ import { type RecoveryOrder, type RecoveryProgress } from '../../../src/instance
 import { runAs } from './instance-process';
 import { LOADER } from '../../support/loader';
 
-/** Where a copy comes from, and where it goes. */
+/** The source and destination of a scratch restore. */
 export interface Copy {
   readonly backup: string;
   readonly scratch: string;
@@ -68,7 +68,7 @@ export class Restorer {
     return (await this.#call({ kind: 'drill', copy, order })) as DrillReport;
   }
 
-  /** Of what was recovered last; the columns of its first row. */
+  /** Queries the most recently recovered server and returns the first row. */
   async ask<Row extends object>(text: string): Promise<Row> {
     return ((await this.#call({ kind: 'query', text })) as readonly Row[])[0]!;
   }

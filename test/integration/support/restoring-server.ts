@@ -1,4 +1,4 @@
-/** An instance manager with real PostgreSQL that is restored in place, told what to do by a fake leader. */
+/** An instance manager with real PostgreSQL and a fake leader, for testing in-place restores. */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +28,7 @@ export class RestoringServer {
   #settings: InstanceSettings;
   #numbers = 0;
 
-  /** A primary with its first data. */
+  /** Starts a newly initialised primary. */
   static async begin(
     binDirectory: string,
     changes: Partial<InstanceSettings> = {},
@@ -66,7 +66,7 @@ export class RestoringServer {
     if (process.env['KEEP'] === undefined) rmSync(this.#root, { recursive: true });
   }
 
-  /** From the next word to it on. */
+  /** The settings take effect with the next assignment. */
   set settings(changes: Partial<InstanceSettings>) {
     this.#settings = settingsWith(changes);
   }
@@ -100,17 +100,18 @@ export class RestoringServer {
     return { id: `r${this.#next()}`, target, backup: null, by: 'ann', at: now() };
   }
 
-  /** What the primary says of a point; nothing is touched by that. */
+  /** Asks the primary whether a recovery target is reachable, without changing any data. */
   async ask(order: RestoreWish): Promise<RestoreProspect> {
     const told = { settings: this.#settings, prospect: order };
     const { task } = this.leader.last('pg1')?.obeys ?? {};
-    if (task === 'restored') throw new Error('ask with the task that it has');
+    if (task === 'restored')
+      throw new Error('cannot check a recovery target while a restore is assigned');
     this.leader.assign('pg1', primaryWith(), told);
     const { report } = await this.leader.until('pg1', ({ prospect }) => prospect?.id === order.id);
     return report.prospect!;
   }
 
-  /** Returns when the copy can be looked at, or its recovery has ended otherwise. */
+  /** Restores in place and waits until recovery reaches the target or ends. */
   async restore(order: RestoreWish): Promise<Report> {
     const settings = { ...this.#settings, isIsolated: true } as const;
     this.leader.assign('pg1', { kind: 'restored', order }, { settings });
@@ -127,7 +128,7 @@ export class RestoringServer {
     return await this.lead({ accepted: id });
   }
 
-  /** In a database; the lines that psql prints, with a blank between them. */
+  /** Runs a query and returns its rows separated by spaces. */
   async rows(text: string): Promise<string> {
     return (await this.pg1.sql(text)).replaceAll('\n', ' ');
   }
@@ -140,5 +141,5 @@ export class RestoringServer {
 
 export const now = (): string => new Date().toISOString();
 
-/** By the server's clock, with its microseconds. */
+/** Selects the server's current time with microsecond precision. */
 export const CLOCK = `select to_char(clock_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;

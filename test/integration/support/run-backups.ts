@@ -1,4 +1,4 @@
-/** A process of the user postgres that does with backups what its parent says. */
+/** A child process that runs backup operations as the postgres user. */
 import { createLog } from '../../../src/adapters/log';
 import { LocalConnection } from '../../../src/adapters/postgres/local-connection';
 import { type BackupProgress } from '../../../src/core/backup/base-backup';

@@ -1,6 +1,6 @@
 /**
- * A process that is nothing but an instance manager. Its peers are on this machine, too: each is known
- * by an address of the test's, and reached at a port of its own.
+ * Runs a standalone instance manager. Peer names resolve to fake addresses, and connections to
+ * those addresses are redirected to local ports.
  */
 import { Resolver } from 'node:dns/promises';
 import { Agent } from 'node:http';

@@ -1,6 +1,6 @@
 /**
- * Instance managers with real PostgreSQL, told by a fake leader what to be: one is primary, the
- * others follow it. What is compared here are rows, never positions alone.
+ * A primary and its standbys with real PostgreSQL, controlled by a fake leader. Replication is
+ * verified by comparing rows, not just LSNs.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { isPrimary, isStreaming } from './reports';
 import { primaryWith } from './told';
 
 const CLUSTER = 'orders';
-/** The machine may have other things to do. */
+/** The timeout allows for a busy machine. */
 const PATIENCE_MS = 100_000;
 
 export class ServersOfACluster<Name extends string> {
@@ -35,7 +35,7 @@ export class ServersOfACluster<Name extends string> {
   #leaderPort = 0;
   #primary: Name;
 
-  /** The first is the primary, the others stream from it. `dataPath`: as for an `InstanceProcess`. */
+  /** Starts a cluster whose first server is the primary. See `InstanceOptions` for `dataPath`. */
   static async create<Name extends string>(
     binDirectory: string,
     names: readonly [Name, ...Name[]],
@@ -78,7 +78,7 @@ export class ServersOfACluster<Name extends string> {
     else console.log(`      kept: ${this.#root}`);
   }
 
-  /** An instance manager that was told nothing yet. */
+  /** Starts an instance manager without an assignment. */
   async add(
     name: Name,
     variables: Readonly<Record<string, string>> = {},
@@ -126,7 +126,7 @@ export class ServersOfACluster<Name extends string> {
     );
   }
 
-  /** The primary goes on, and does something else besides. */
+  /** Updates the primary's assignment without changing its role. */
   tell(options: Partial<Assignment>, changes: Parameters<typeof primaryWith>[0] = {}): void {
     const task = primaryWith({ slots: this.#slots(), ...changes });
     this.leader.assign(this.#primary, task, options);
@@ -139,7 +139,7 @@ export class ServersOfACluster<Name extends string> {
     await this.until(name, isPrimary);
   }
 
-  /** The standby has replayed all that the primary has written, and has exactly its rows. */
+  /** Waits for the standby to catch up and asserts that it has the same rows as the primary. */
   async expectSameRows(name: Name): Promise<void> {
     const rows = 'select count(*), min(n), max(n), md5(string_agg(n || filler, $$,$$ order by n))';
     const primary = this.at(this.#primary);
@@ -184,11 +184,11 @@ export class ServersOfACluster<Name extends string> {
   }
 }
 
-/** For what no report tells. */
+/** Polls for a condition that is not visible in reports. */
 export async function eventually(isSo: () => boolean | Promise<boolean>): Promise<void> {
   for (const deadlineMs = performance.now() + PATIENCE_MS; ;) {
     if (await isSo()) return;
-    if (performance.now() > deadlineMs) throw new Error(`did not happen: ${String(isSo)}`);
+    if (performance.now() > deadlineMs) throw new Error(`timed out waiting for: ${String(isSo)}`);
     await sleep(5);
   }
 }

@@ -1,7 +1,7 @@
-/** What instances are told in tests, unless a test is about it. */
+/** Default settings and tasks for test assignments. */
 import { type InstanceSettings, type Task } from '../../../src/core/protocol';
 
-/** Small, and open to whoever has a password on this machine. */
+/** Returns settings for a small server that accepts password logins from localhost. */
 export const settingsWith = (changes: Partial<InstanceSettings> = {}): InstanceSettings => ({
   parameters: { shared_buffers: '32MB', max_connections: '40' },
   hba: ['host all all 127.0.0.1/32 scram-sha-256'],
@@ -15,7 +15,7 @@ export const settingsWith = (changes: Partial<InstanceSettings> = {}): InstanceS
 
 type PrimaryTask = Extract<Task, { kind: 'primary' }>;
 
-/** Without a lease, and with nobody to wait for. */
+/** Returns a primary task without a lease or synchronous standbys. */
 export const primaryWith = (changes: Partial<PrimaryTask> = {}): PrimaryTask => ({
   kind: 'primary',
   slots: [],
