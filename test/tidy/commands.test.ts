@@ -3,16 +3,21 @@ import { buildProgram } from '../../src/cli/program';
 import { NOWHERE } from '../../src/cli/reference';
 import { PAGES, readPage } from '../support/doc-pages';
 
-/** What the containers run, not people. */
+/** Container entry points, which are not CLI commands. */
 const PROGRAMS = ['operator', 'instance'];
 const { commands } = buildProgram(NOWHERE, () => undefined);
 
-/** Commands in blocks, and those in the middle of a sentence. */
-const commandLines = (text: string): readonly string[] =>
-  [...text.matchAll(/(?:^|`)pgswarm ([a-z][^`\n]*)/gm)].map((match) => match[1]!);
+/** Extracts commands from code blocks and inline code. */
+function commandLines(text: string): readonly string[] {
+  const blocks = text.match(/^ *```.*?^ *```/gms)?.join('\n') ?? '';
+  return [
+    ...text.matchAll(/`pgswarm ([a-z][^`\n]*)/g),
+    ...blocks.matchAll(/^ *pgswarm ([a-z].*)/gm),
+  ].map((match) => match[1]!);
+}
 
-/** What the program would not understand; verbs may be given as `fence|unfence`, or `fence`, `pause`. */
-function unknownIn(line: string): readonly string[] {
+/** Returns unknown commands and options. A line may list alternatives, as in `fence|unfence`. */
+function findUnknownUsage(line: string): readonly string[] {
   const words = line
     .split(/ # | -- /)[0]!
     .split(/[\s,[\]()]+/)
@@ -29,18 +34,18 @@ function unknownIn(line: string): readonly string[] {
   });
 }
 
-describe('commands that the pages tell people to run', () => {
+describe('commands in the documentation', () => {
   for (const page of PAGES) {
     it(page, () => {
-      const unknown = commandLines(readPage(page)).flatMap(unknownIn);
+      const unknown = commandLines(readPage(page)).flatMap(findUnknownUsage);
       expect(unknown).to.deep.equal([]);
     });
   }
 
-  it('are found out when they do not exist', () => {
+  it('are reported if the command or an option does not exist', () => {
     const text =
       'Run `pgswarm fly orders`, or:\n\n```sh\npgswarm status orders --wings # no\n```\n';
-    expect(commandLines(text).flatMap(unknownIn)).to.deep.equal([
+    expect(commandLines(text).flatMap(findUnknownUsage)).to.deep.equal([
       'pgswarm fly',
       'pgswarm status --wings',
     ]);

@@ -22,16 +22,16 @@ describe('generated files', () => {
   });
 
   for (const path of ['src/core/spec/generated.ts', 'docs/reference/postgrescluster.md']) {
-    it(`${path} is what \`npm run generate\` writes`, () => {
+    it(`${path} matches the output of \`npm run generate\``, () => {
       const file = files.find((one) => one.path === path);
       expect(readFileSync(join(ROOT, path), 'utf8')).to.equal(file?.text);
     });
   }
 });
 
-describe('documents made from the code', () => {
+describe('generated reference pages', () => {
   for (const { path, text } of generateDocuments()) {
-    it(`${path} is what \`npm run generate\` writes`, () => {
+    it(`${path} matches the output of \`npm run generate\``, () => {
       expect(readFileSync(join(ROOT, path), 'utf8')).to.equal(text);
     });
   }
@@ -41,29 +41,29 @@ describe('the schema', () => {
   const file = join(ROOT, 'crds/postgrescluster.schema.json');
   const root = JSON.parse(readFileSync(file, 'utf8')) as Schema;
 
-  it('describes every field, gives an example of every value, and leaves no object open', () => {
-    const all = below('', root);
-    expect(all.flatMap(({ path, schema }) => gapsOf(path, schema))).to.deep.equal([]);
+  it('describes every field, has an example for every value, and rejects unknown fields', () => {
+    const all = listFields('', root);
+    expect(all.flatMap(({ path, schema }) => findOmissions(path, schema))).to.deep.equal([]);
     expect(all).to.have.length.above(25);
   });
 });
 
-interface Place {
+interface SchemaField {
   readonly path: string;
   readonly schema: Schema;
 }
 
-function below(path: string, schema: Schema): Place[] {
+function listFields(path: string, schema: Schema): SchemaField[] {
   const { properties = {}, items, additionalProperties: others } = schema;
   return [
     { path, schema },
-    ...Object.entries(properties).flatMap(([name, field]) => below(`${path}.${name}`, field)),
-    ...(items === undefined ? [] : below(`${path}[]`, items)),
-    ...(typeof others === 'object' ? below(`${path}.*`, others) : []),
+    ...Object.entries(properties).flatMap(([name, field]) => listFields(`${path}.${name}`, field)),
+    ...(items === undefined ? [] : listFields(`${path}[]`, items)),
+    ...(typeof others === 'object' ? listFields(`${path}.*`, others) : []),
   ];
 }
 
-function gapsOf(path: string, schema: Schema): string[] {
+function findOmissions(path: string, schema: Schema): string[] {
   const isGroup = schema.properties !== undefined;
   const isItem = path.endsWith('[]') || path.endsWith('.*');
   const isOpen = isGroup
@@ -72,6 +72,6 @@ function gapsOf(path: string, schema: Schema): string[] {
   return [
     ...(schema.description === undefined ? [`${path}: no description`] : []),
     ...(!isGroup && !isItem && schema.examples === undefined ? [`${path}: no example`] : []),
-    ...(isOpen ? [`${path}: takes any field`] : []),
+    ...(isOpen ? [`${path}: accepts unknown fields`] : []),
   ];
 }

@@ -1,24 +1,33 @@
 import { expect } from 'chai';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { PAGES, readPage } from '../support/doc-pages';
 
 const ROOT = join(__dirname, '../..');
 
-const pages = [
-  ...readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join(ROOT, 'docs', name)),
-  join(ROOT, 'README.md'),
-];
+/** Returns the anchors that GitHub generates for the headings of a page. */
+const listAnchors = (page: string): readonly string[] =>
+  [...readPage(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
+    heading!
+      .toLowerCase()
+      .replaceAll(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  );
 
-describe('links between the pages', () => {
-  for (const page of pages) {
-    it(relative(ROOT, page), () => {
-      const targets = [...readFileSync(page, 'utf8').matchAll(/\]\(([^)#\s]+)(#[^)]*)?\)/g)]
+function isBroken(page: string, link: string): boolean {
+  const [file = '', anchor] = link.split('#');
+  const target = file === '' ? page : join(dirname(page), file);
+  if (!existsSync(join(ROOT, target))) return true;
+  return anchor !== undefined && !listAnchors(target).includes(anchor);
+}
+
+describe('links in the documentation', () => {
+  for (const page of [...PAGES, 'CHANGELOG.md', 'CONTRIBUTING.md']) {
+    it(`${page} links to existing files and headings`, () => {
+      const links = [...readPage(page).matchAll(/\]\(([^)\s]+)\)/g)]
         .map((match) => match[1]!)
-        .filter((target) => !/^[a-z]+:/.test(target));
-      const dead = targets.filter((target) => !existsSync(join(dirname(page), target)));
-      expect(dead).to.deep.equal([]);
+        .filter((link) => !/^[a-z]+:/.test(link));
+      expect(links.filter((link) => isBroken(page, link))).to.deep.equal([]);
     });
   }
 });
