@@ -359,6 +359,13 @@ describe('logical replication', () => {
     expect(words.of('sales', 60_000)).to.equal(null);
   });
 
+  it('accepts publications regardless of the case of the wal_level value', () => {
+    const withLevel = (wal_level: string): readonly string[] =>
+      checked({ postgres: { parameters: { wal_level } }, publications: [{ name: 'sales' }] });
+    expect(withLevel('LOGICAL')).to.deep.equal([]);
+    expect(withLevel('REPLICA')).to.have.length(1);
+  });
+
   it('rejects errors that the schema cannot detect', () => {
     const publications = [
       { name: 'sales', tables: ['orders'] },

@@ -80,7 +80,7 @@ const parameterOf = ({ postgres }: SpecDraft, wanted: string): string | undefine
 };
 
 function checkLevel(spec: SpecDraft): Finding[] {
-  if (parameterOf(spec, 'wal_level') === 'logical') return [];
+  if (parameterOf(spec, 'wal_level')?.toLowerCase() === 'logical') return [];
   const message = 'publications require wal_level to be logical';
   const hint =
     'set `wal_level: logical` under `spec.postgres.parameters`; this causes a rolling restart';
