@@ -1,6 +1,11 @@
 import { expect } from 'chai';
 import { backupTrouble } from '../../src/core/backup/recent';
 import { type BackupResult } from '../../src/core/backup/task';
+import { decide } from '../../src/core/decide';
+import { clusterSamples } from '../../src/core/metrics/cluster';
+import { viewOf } from '../../src/core/situation';
+import { statusOf } from '../../src/core/status';
+import { running } from '../support/world';
 
 const NOW = '2026-01-01T12:00:00.000Z';
 const result = (problem: string | null): BackupResult => ({
@@ -50,4 +55,19 @@ describe('backup health', () => {
       else expect(`${trouble?.reason ?? ''}: ${trouble?.message ?? ''}`).to.match(says);
     });
   }
+});
+
+describe('the backup_last_failed metric', () => {
+  it('is set by a failed backup, but not by a cancelled backup', () => {
+    const pair = running();
+    const valueAfter = (lastBackup: BackupResult): number | undefined => {
+      const status = statusOf(viewOf(pair, { ...pair.state!, lastBackup }), decide(pair));
+      return clusterSamples(status).find(
+        ({ name }) => name === 'pgswarm_cluster_backup_last_failed',
+      )?.value;
+    };
+    expect(valueAfter(result(null))).to.equal(0);
+    expect(valueAfter(result('disk full'))).to.equal(1);
+    expect(valueAfter({ ...result('called off by ada'), isCalledOff: true })).to.equal(0);
+  });
 });

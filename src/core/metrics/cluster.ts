@@ -278,7 +278,9 @@ function backupSamples({
       {
         pgswarm_cluster_backups_broken: count(backups.filter(({ problem }) => problem !== null)),
         pgswarm_cluster_backup_last_failed:
-          lastBackup === null ? null : lastBackup.problem !== null,
+          lastBackup === null
+            ? null
+            : lastBackup.problem !== null && lastBackup.isCalledOff !== true,
         pgswarm_cluster_backup_next_due_timestamp_seconds: timestampOf(due[0] ?? null),
       },
     ),
