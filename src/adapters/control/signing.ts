@@ -39,6 +39,8 @@ export const signAnswer = (key: Buffer, nonce: string, status: number, body: str
 
 /** Compares two signatures in constant time. */
 export function isSignature(expected: string, received: string | undefined): boolean {
-  if (received?.length !== expected.length) return false;
+  if (received === undefined) return false;
+  // `timingSafeEqual` throws unless the byte lengths match, and a character can take several bytes.
+  if (Buffer.byteLength(received) !== Buffer.byteLength(expected)) return false;
   return timingSafeEqual(Buffer.from(expected), Buffer.from(received));
 }
