@@ -262,6 +262,9 @@ const assignment = (setting: string, value: string): string =>
 export const settingStatement = (role: string, setting: string, value: string): string =>
   `alter role ${quoted(role)} set ${assignment(setting, value)}`;
 
+export const resetRoleSettingStatement = (role: string, setting: string): string =>
+  `alter role ${quoted(role)} reset ${parameter(setting)}`;
+
 /** Splits an identifier list: `"$user", Public` yields `$user` and `public`. */
 const namesIn = (list: string): readonly string[] =>
   [...list.matchAll(/"((?:[^"]|"")*)"|([^\s,"][^,"]*)/gu)].map(([, exact, plain = '']) =>

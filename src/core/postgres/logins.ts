@@ -3,7 +3,7 @@
  * alternate between two logins, `web` and `web_2`. Both work until the rotation is finished.
  * Sessions of `web_2` act as `web` (`ALTER ROLE … SET role`), so object ownership is unaffected.
  */
-import { quotedName, settingStatement, type RoleSeen } from './declared';
+import { quotedName, resetRoleSettingStatement, settingStatement, type RoleSeen } from './declared';
 
 export interface Login {
   /** The number of password rotations so far. */
@@ -58,7 +58,9 @@ export function loginChange(
         { role, name: present, number: login.number },
         { base, seen: find(present), verifier },
       ),
-      ...(login.isOverlapping ? [] : closed(role, former, find(former))),
+      ...(login.isOverlapping
+        ? overlapStatements(base, find(former))
+        : closed(role, former, find(former))),
     ],
     problem: null,
   };
@@ -89,21 +91,10 @@ function opened(
   },
 ): readonly string[] {
   const isSecond = name !== role;
-  const own = seen === undefined ? {} : Object.fromEntries(seen.settings.map(parted));
-  // Copy the base role's settings, because a session loads only those of the role that logged in.
-  const wanted = isSecond
-    ? [
-        ...base.settings.map(parted).filter(([setting]) => !setting.startsWith('pgswarm.')),
-        ['role', role] as const,
-        [LOGIN_OF, role] as const,
-      ]
-    : [];
   const isNew = seen === undefined || valueOf(seen, LOGIN_NUMBER) !== String(number);
   return [
     ...(seen === undefined ? [`create role ${quotedName(name)} in role ${quotedName(role)}`] : []),
-    ...wanted
-      .filter(([setting, value]) => own[setting] !== value)
-      .map(([setting, value]) => settingStatement(name, setting, value)),
+    ...(isSecond ? syncSettingStatements(base, name, seen) : []),
     ...(isNew
       ? [
           `alter role ${quotedName(name)} login password '${verifier()}'`,
@@ -113,6 +104,38 @@ function opened(
     ...(isSecond ? changedAttributes(base, seen) : []).map(
       (attribute) => `alter role ${quotedName(name)} ${attribute}`,
     ),
+  ];
+}
+
+/** Clients can still use the previous login, so its settings must keep following the base role. */
+const overlapStatements = (base: RoleSeen, previous: RoleSeen | undefined): readonly string[] =>
+  previous === undefined || previous.name === base.name
+    ? []
+    : syncSettingStatements(base, previous.name, previous);
+
+/**
+ * Mirrors the base role's settings on the second login, because a session loads only the settings
+ * of the role that logged in. Settings that the base role lacks are reset.
+ */
+function syncSettingStatements(
+  base: RoleSeen,
+  name: string,
+  login: RoleSeen | undefined,
+): readonly string[] {
+  const isInternal = (setting: string): boolean => setting.startsWith('pgswarm.');
+  const current = new Map((login?.settings ?? []).map(parted));
+  const desired = new Map<string, string>([
+    ...base.settings.map(parted).filter(([setting]) => !isInternal(setting)),
+    ['role', base.name],
+    [LOGIN_OF, base.name],
+  ]);
+  return [
+    ...[...current.keys()]
+      .filter((setting) => !desired.has(setting) && !isInternal(setting))
+      .map((setting) => resetRoleSettingStatement(name, setting)),
+    ...[...desired]
+      .filter(([setting, value]) => current.get(setting) !== value)
+      .map(([setting, value]) => settingStatement(name, setting, value)),
   ];
 }
 
