@@ -33,6 +33,15 @@ describe('the monitoring files', () => {
     });
   }
 
+  it('the dashboard covers workers, the off-site recovery point and certificate expiry', () => {
+    expect(metricsNamedIn(readMonitoring('dashboard.json'))).to.include.members([
+      'pgswarm_server_worker_failing_seconds',
+      'pgswarm_server_worker_last_success_age_seconds',
+      'pgswarm_cluster_off_site_restorable_until_timestamp_seconds',
+      'pgswarm_server_certificate_expiry_timestamp_seconds',
+    ]);
+  });
+
   it('dashboard panels have unique IDs and positions', () => {
     const { panels } = load(readMonitoring('dashboard.json')) as {
       panels: readonly { id: number; gridPos: { x: number; y: number } }[];
