@@ -103,7 +103,11 @@ export class DockerExec {
       return { exec, stream: await exec.start({ ...hijacked, Tty }) };
     } catch (error) {
       refused.abort();
-      throw dockerError(error, '`docker exec` (operator container)', this.#address);
+      throw dockerError(
+        error,
+        'Could not run `docker exec` in the operator container',
+        this.#address,
+      );
     }
   }
 
@@ -114,7 +118,7 @@ export class DockerExec {
       await this.#version.agree();
       found = await this.#engine.listContainers({ filters });
     } catch (error) {
-      throw dockerError(error, 'GET /containers/json', this.#address);
+      throw dockerError(error, 'Could not find the operator container', this.#address);
     }
     const [container] = found;
     if (container !== undefined) return this.#engine.getContainer(container.Id);

@@ -84,7 +84,7 @@ function facts(view: View, outcome: WhatIf, neighbours: readonly Neighbour[]): r
         ]),
     ...(loss === null ? [] : [`data loss: ${loss.because}`]),
     `remaining standbys: ${left.join(', ') || 'none'}`,
-    ...(gone ? [`managers: ${describeManagers(managers)}`] : []),
+    ...(gone ? [`Swarm: ${describeManagers(managers)}`] : []),
     ...(isSwarmLeaderLost
       ? [
           'also affected: the Swarm leader; the cluster state cannot change until a new leader is elected',

@@ -36,7 +36,7 @@ export function findLogs({
   }
   if (asked.length > 0 || loggingDriver !== ENDLESS_DRIVER) return [];
   const what = `Container logs on ${hostname} may have no size limit.`;
-  const remedy = 'To limit the log size, set `"log-driver": "local"` in /etc/docker/daemon.json.';
+  const remedy = 'To set a limit, add `"log-driver": "local"` to /etc/docker/daemon.json.';
   return [{ severity: 'note', code: 'LogsUnknown', what, why: WHY, remedy }];
 }
 

@@ -139,6 +139,5 @@ const labelled = (hostname: string): DoctorFinding => ({
   code: 'SocketLabelled',
   what: `SELinux on ${hostname} may deny the operators access to the Docker socket.`,
   why: `The operators need ${SOCKET}. A stack file cannot exempt them from SELinux because Swarm ignores \`security_opt\`.`,
-  remedy:
-    'If the operators log "permission denied", allow access to the socket in the SELinux policy on every manager.',
+  remedy: 'If the operators log "permission denied", adjust the policy on each manager.',
 });

@@ -35,7 +35,7 @@ export function findManagerNumber(seen: Nodes): DoctorFinding[] {
     {
       severity: 'note',
       code: 'ManagersEven',
-      what: `The Swarm has ${number} managers and tolerates the loss of ${number - majorityOf(number)}, the same as with ${number - 1} managers.`,
+      what: `The Swarm has ${number} managers but tolerates no more failures than with ${number - 1}.`,
       why: 'Quorum requires more than half of the managers.',
       remedy: 'Demote one manager: `docker node demote NODE`.',
     },
@@ -99,8 +99,7 @@ export function findSwarmLead({
       code: 'PrimaryBesideSwarmLead',
       what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${listed(theirs.map(({ cluster }) => cluster))}.`,
       why: 'If this node fails, failover must wait for a Swarm leader election, which takes 10 to 20 s.',
-      remedy:
-        'Run `pgswarm install --move-swarm-lead` to keep the Swarm leader off nodes that host a primary.',
+      remedy: 'Run `pgswarm install --move-swarm-lead` to move the Swarm leader elsewhere.',
     },
   ];
 }

@@ -149,7 +149,7 @@ const outdated = (old: readonly NodeExamined[]): DoctorFinding => ({
 const mixedVersions = (versions: string): DoctorFinding => ({
   severity: 'note',
   code: 'VersionsDiffer',
-  what: `The nodes run different Docker versions: ${versions}.`,
+  what: `Docker versions differ: ${versions}.`,
   why: 'Mixed Docker versions are intended only for the duration of an upgrade.',
   remedy: 'Upgrade the older nodes one at a time.',
 });

@@ -89,5 +89,5 @@ const findDefaultPort = (holders: readonly Holder[]): DoctorFinding[] =>
       code: 'DefaultPortTaken',
       what: `Port ${port} is published by ${name}.`,
       why: 'Servers publish this port by default.',
-      remedy: 'Set a different `port` in the cluster file for servers on the affected nodes.',
+      remedy: 'Set a different `port` for servers on the affected nodes.',
     }));
