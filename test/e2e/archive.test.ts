@@ -101,7 +101,7 @@ describeInTurn(1, 'the archives of a pair', function () {
 
   after(async () => deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes'));
 
-  it('hold the same files, the first one included, and the status says what was last', async () => {
+  it('contain the same files from the first segment on, and report the last archived segment', async () => {
     await write();
     const last = await sql('pg1', 'select pg_walfile_name(pg_current_wal_lsn())');
     await eventually(async () => {
@@ -118,7 +118,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     expect(names[0]).to.match(/^000000010000000000000001-[0-9a-f]{32}\.zst$/);
   });
 
-  it('go on with the history of a new timeline after a switchover', async () => {
+  it('continue on the new timeline after a switchover', async () => {
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
     await write(2);
     const names = await areEqual();
@@ -127,7 +127,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     await deployment.ready(CLUSTER, 'pg1');
   });
 
-  it('bring a standby back that its primary has no WAL for any more', async () => {
+  it('let a standby catch up after the primary has removed the WAL it needs', async () => {
     const volume = await deployment.inside(service('pg2'), [
       'cat',
       '/var/lib/pgswarm/data/pgswarm.json',
@@ -147,7 +147,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     await areEqual();
   });
 
-  it('are filled again from the other one when a whole archive is lost', async () => {
+  it('are refilled from the other server after a complete loss', async () => {
     const before = await areEqual();
     await deployment.inside(service('pg2'), ['sh', '-c', `rm -rf ${ARCHIVE}/*`]);
     await deployment.killContainer(service('pg2'));
@@ -156,7 +156,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     await areEqual();
   });
 
-  it('keep backups on both: full, the changes since, a dump and a snapshot', async () => {
+  it('store full, incremental, dump and snapshot backups on both servers', async () => {
     const backup = async (...args: readonly string[]): Promise<BackupStatus> => {
       const said = await deployment.mustPgswarm('backup', CLUSTER, ...args);
       return backupThat(({ id }) => said.includes(id));
@@ -195,18 +195,18 @@ describeInTurn(1, 'the archives of a pair', function () {
     readonly isIt: (backup: BackupStatus) => boolean;
   }[] = [
     {
-      name: 'changes and what they build on, put together where they were copied to',
+      name: 'an incremental backup that was copied to the other server',
       server: 'pg1',
       isIt: ({ parent }) => parent !== null,
     },
     {
-      name: 'a snapshot, where it was taken',
+      name: 'a snapshot on the server that took it',
       server: 'pg2',
       isIt: ({ method }) => method === 'snapshot',
     },
   ];
   for (const { name, server, isIt } of restorable) {
-    it(`bring every row back from ${name}`, async () => {
+    it(`restore every row from ${name}`, async () => {
       const { id } = await backupThat(isIt);
       await deployment.sql(CLUSTER, 'delete from ballast where i % 7 = 0');
       await deployment.sql(CLUSTER, 'insert into ballast select generate_series(200001, 210000)');
@@ -225,7 +225,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     });
   }
 
-  it('keep nothing from going on when one fails: a switchover is as fast, the condition says why', async () => {
+  it('report a failure in a condition without delaying a switchover', async () => {
     const mode = async (bits: string): Promise<string> =>
       deployment.inside(service('pg1'), ['sh', '-c', `chmod ${bits} ${ARCHIVE}/*/incoming`]);
     await mode('500');
@@ -235,7 +235,9 @@ describeInTurn(1, 'the archives of a pair', function () {
     );
     const condition = failing.conditions.find(({ type }) => type === 'WalArchived')!;
     expect(condition.reason).to.equal('ArchiveVolumeDenied');
-    expect(condition.message).to.match(/pg1 has archived nothing for .*permission is denied/);
+    expect(condition.message).to.match(
+      /WAL archiving on pg1 has been failing for .*permission denied/,
+    );
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
     const { lastChange } = (await deployment.status(CLUSTER))!;
     expect(lastChange).to.include({ kind: 'switchover', to: 'pg2', lostBytes: 0 });

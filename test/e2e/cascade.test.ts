@@ -26,7 +26,7 @@ spec:
     - { name: pg3, node: { hostname: n3 }, port: 5452, upstream: pg2 }
 `;
 
-describeInTurn(2, 'a standby that follows another one', function () {
+describeInTurn(2, 'a cascading standby', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let writer: Writer;
@@ -74,16 +74,16 @@ describeInTurn(2, 'a standby that follows another one', function () {
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
   });
 
-  it('takes its WAL from there, and no commit waits for it', async () => {
+  it('streams from its upstream and is not a synchronous standby', async () => {
     await pg3Follows('pg2');
     expect(await standbysOf('pg1')).to.equal('pg2');
     const { synchronous } = (await deployment.status(CLUSTER))!;
     expect(synchronous?.guaranteed).to.equal('pg2');
-    expect(await deployment.mustPgswarm('status', CLUSTER)).to.include('pg3 follows pg2');
+    expect(await deployment.mustPgswarm('status', CLUSTER)).to.include('pg3 replicates from pg2');
     await goesOn();
   });
 
-  it('follows the primary while its upstream is gone, and then the upstream again', async () => {
+  it('streams from the primary while its upstream is down, then switches back', async () => {
     const sinceMs = writer.now();
     const killed = deployment.killContainer(`pgswarm-${CLUSTER}-pg2`);
     await pg3Follows('pg1');
@@ -97,7 +97,7 @@ describeInTurn(2, 'a standby that follows another one', function () {
     expect(writer.longestGap(sinceMs).durationMs).to.be.below(30_000);
   });
 
-  it('stays with its upstream when that becomes primary, and when it is a standby again', async () => {
+  it('keeps its upstream when the upstream is promoted and demoted', async () => {
     await apply('pg2');
     await deployment.ready(CLUSTER, 'pg2');
     await pg3Follows('pg2');
@@ -109,7 +109,7 @@ describeInTurn(2, 'a standby that follows another one', function () {
     await goesOn();
   });
 
-  it('has every row in the end, and was never cloned again', async () => {
+  it('has every row at the end and was never recloned', async () => {
     await writer.stop();
     const rows = `select id from pgswarm_writer where run = '${writer.run}' order by id`;
     const written = await onServer('pg1', rows);

@@ -8,7 +8,7 @@ import { describeInTurn, type Turn } from '../support/turns';
 
 /** The documented commands, ordered so that the preconditions of each command are met. */
 export const STORY: Readonly<Record<string, readonly string[]>> = {
-  'a file': [
+  'cluster files': [
     'pgswarm validate -f pair.yaml',
     'pgswarm validate -f examples/pair.yaml',
     'pgswarm validate -f a.yaml -f b.yaml -o json',
@@ -22,7 +22,7 @@ export const STORY: Readonly<Record<string, readonly string[]>> = {
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm apply -f orders.yaml --watch',
   ],
-  'a look': [
+  inspection: [
     'pgswarm version',
     'pgswarm status',
     'pgswarm status orders',
@@ -136,10 +136,11 @@ export const STORY: Readonly<Record<string, readonly string[]>> = {
     'pgswarm restore orders --xid 731 --exclusive',
     'pgswarm restore orders --accept',
   ],
-  'the end': [
+  deletion: [
     'pgswarm delete orders',
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm delete orders --volumes --yes',
+    'pgswarm init orders > orders.yaml',
   ],
 };
 /** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
@@ -167,7 +168,7 @@ const APPLICATION = `  endpoint: {}
 
 /** Defines a suite that runs the given chapters on a new cluster. */
 export function tell(turn: Turn, ...chapters: readonly string[]): void {
-  describeInTurn(turn, `commands of the pages: ${chapters.join(', ')}`, function () {
+  describeInTurn(turn, `documented commands: ${chapters.join(', ')}`, function () {
     this.timeout(900_000);
     let deployment: Deployment;
     let terminal: Terminal;
@@ -177,14 +178,14 @@ export function tell(turn: Turn, ...chapters: readonly string[]): void {
     before(async () => {
       deployment = await Deployment.open();
       terminal = new Terminal(deployment);
-      if (chapters.includes('a look')) terminal.declare('pg1', APPLICATION);
+      if (chapters.includes('inspection')) terminal.declare('pg1', APPLICATION);
       await terminal.type('pgswarm apply -f pair.yaml --wait');
       await deployment.sql(CLUSTER, 'create table marks (id int)');
     });
 
     after(async () => {
       // `pgswarm connect --secret` created this secret.
-      if (chapters.includes('a look')) await deployment.docker(['secret', 'rm', 'orders-shop']);
+      if (chapters.includes('inspection')) await deployment.docker(['secret', 'rm', 'orders-shop']);
       await deployment.clear();
     });
 

@@ -22,7 +22,7 @@ describeInTurn(3, 'the client of the fault matrix', function () {
 
   after(() => pair.remove());
 
-  it('sees two writers, and what is lost by them', async () => {
+  it('detects split-brain and the resulting data loss', async () => {
     const stubborn = { daemon, image: productImage, beside: pair.container };
     const client = new WritingClient({ uri: pair.uri, table: 'split', stubborn });
     try {

@@ -80,7 +80,7 @@ describeInTurn(4, 'settings of three servers', function () {
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
   });
 
-  it('raises a limit on the standbys first, and has one of them relieve the primary', async () => {
+  it('raises a limit on the standbys first, then switches over to restart the primary', async () => {
     const before = (await deployment.status(CLUSTER))!.term;
     await apply('{ max_connections: 80 }');
     await rolledOut('max_connections', '80');
@@ -90,7 +90,7 @@ describeInTurn(4, 'settings of three servers', function () {
     await goesOn();
   });
 
-  it('lowers it on the primary first, in place', async () => {
+  it('lowers a limit by restarting the primary first, in place', async () => {
     const before = (await deployment.status(CLUSTER))!.term;
     await apply('{ max_connections: 50 }');
     await rolledOut('max_connections', '50');
@@ -98,14 +98,14 @@ describeInTurn(4, 'settings of three servers', function () {
     await goesOn();
   });
 
-  it('reloads what needs no restart', async () => {
+  it('reloads parameters that need no restart', async () => {
     const before = await Promise.all(SERVERS.map(startOf));
     await apply('{ max_connections: 50, work_mem: 7MB }');
     await rolledOut('work_mem', '7MB');
     expect(await Promise.all(SERVERS.map(startOf))).to.deep.equal(before);
   });
 
-  it('says in PostgreSQL’s words what it refuses, before it reaches a server', async () => {
+  it("reports PostgreSQL's error for an invalid parameter without restarting a server", async () => {
     const before = await Promise.all(SERVERS.map(startOf));
     await apply('{ max_connections: 50, shared_preload_libraries: no_such_library }');
     expect(await conditionOf('ParameterRefused')).to.match(
@@ -115,7 +115,7 @@ describeInTurn(4, 'settings of three servers', function () {
     await goesOn();
   });
 
-  it('takes back what a standby does not start with, and leaves the primary alone', async () => {
+  it('rolls back settings that keep a standby from starting, without restarting the primary', async () => {
     const before = await startOf('pg1');
     await apply('{ max_connections: 50, huge_pages: "on" }');
     expect(await conditionOf('SettingsRolledBack')).to.match(/shared memory/);
@@ -128,15 +128,15 @@ describeInTurn(4, 'settings of three servers', function () {
     await rolledOut('huge_pages', 'try');
   });
 
-  it('leaves the primary to a person where that is declared', async () => {
+  it('waits for a manual restart of a supervised primary', async () => {
     const before = await startOf('pg1');
     await apply('{ max_connections: 70 }', 'supervised');
     await waitFor('the standbys to be restarted', ROLLOUT_MS, async () => {
       const values = await show('max_connections').catch(() => []);
       return values.join() === '50,70,70' ? true : undefined;
     });
-    const { conditions } = await deployment.until(CLUSTER, 'a person to be waited for', (status) =>
-      status.conditions.some(({ message }) => message.includes('waits for a person')),
+    const { conditions } = await deployment.until(CLUSTER, 'a pending manual restart', (status) =>
+      status.conditions.some(({ message }) => message.includes('requires a manual restart')),
     );
     expect(conditions.find(({ type }) => type === 'UpToDate')?.message).to.include(
       `pgswarm restart ${CLUSTER} pg1`,
@@ -147,7 +147,7 @@ describeInTurn(4, 'settings of three servers', function () {
     await goesOn();
   });
 
-  it('brings a new image to the standbys, and to the primary when it has been relieved', async () => {
+  it('updates the image on the standbys, then on the primary after a switchover', async () => {
     for (const node of deployment.lab.nodes()) {
       await deployment.lab.exec(node, ['docker', 'tag', productImage, NEXT_IMAGE]);
     }
@@ -164,7 +164,7 @@ describeInTurn(4, 'settings of three servers', function () {
     await goesOn();
   });
 
-  it('has lost nothing that was acknowledged', async () => {
+  it('loses no acknowledged writes', async () => {
     await writer.stop();
     expect(await writer.missingOnPrimary()).to.deep.equal([]);
   });

@@ -40,7 +40,7 @@ describeInTurn(3, 'the credentials of a cluster', function () {
     await deployment.clear();
   });
 
-  it('lets the root key be changed under clients that write, and ends the former passwords', async () => {
+  it('survive a root key rotation under write load, which revokes the old passwords', async () => {
     const writers = { cluster: CLUSTER, uri, table: 'rekeyed', count: 8 };
     const before = { uri, ca: await deployment.mustPgswarm('connect', CLUSTER, '--ca') };
     const rotating = await whileClientsWrite(deployment, writers, async () => {
@@ -74,7 +74,7 @@ describeInTurn(3, 'the credentials of a cluster', function () {
     expect(await ask(uri, query, last)).to.deep.equal(rows);
   });
 
-  it('are a person’s own where the file names secrets, also for an endpoint on another node', async () => {
+  it('can come from user-supplied secrets, even for an endpoint on a separate node', async () => {
     const address = deployment.lab.address('n3');
     const { pem, authority } = ownCertificate(address);
     await deployment.secret('orders-certificate', pem);

@@ -21,6 +21,9 @@ const LOOKING: readonly string[] = ['connect', 'events', 'page', 'psql', 'status
 /** The longest time that any operation should take in a healthy lab. */
 const PATIENCE_MS = 120_000;
 
+/** The second wording comes from operators before 0.3.0, which the upgrade tests run. */
+const NO_LEADER = /currently no leading operator|No operator leads/;
+
 export class Deployment {
   /** The labs that already run the current build. All test files share one process. */
   static readonly #opened = new Set<string>();
@@ -69,7 +72,7 @@ export class Deployment {
 
   /** Updates the operator service, retrying if Swarm rejects a concurrent update. */
   async update(args: readonly string[]): Promise<void> {
-    await waitFor('Swarm to take an update of the operators', 60_000, async () => {
+    await waitFor('Swarm to accept the operator update', 60_000, async () => {
       const { code, stderr } = await attempt(['docker', '-H', await this.manager(), ...args]);
       if (code !== 0 && !stderr.includes('out of sequence')) throw new Error(stderr);
       return code === 0 ? true : undefined;
@@ -125,7 +128,7 @@ export class Deployment {
 
   async manager(): Promise<string> {
     const manager = await this.#onlooker.manager();
-    if (manager === null) throw new Error('no manager of the lab answers');
+    if (manager === null) throw new Error('no manager in the lab is reachable');
     return manager;
   }
 
@@ -141,13 +144,13 @@ export class Deployment {
    */
   async mustPgswarm(...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = LOOKING.includes(args[0] ?? '')
-      ? await waitFor('an operator that leads', 30_000, async () => {
+      ? await waitFor('a leading operator', 30_000, async () => {
           const result = await this.pgswarm(...args);
-          return result.stderr.includes('No operator leads') ? undefined : result;
+          return NO_LEADER.test(result.stderr) ? undefined : result;
         })
       : await this.pgswarm(...args);
     if (code !== 0) {
-      throw new Error(`pgswarm ${args.join(' ')} ended with ${code}: ${stderr}${stdout}`);
+      throw new Error(`pgswarm ${args.join(' ')} exited with code ${code}: ${stderr}${stdout}`);
     }
     return stdout;
   }

@@ -45,14 +45,14 @@ describeInTurn(2, 'the endpoint of a pair', function () {
   const whileWriting = async (table: string, what: Writing): Promise<readonly PlainClient[]> =>
     await whileClientsWrite(deployment, { cluster: CLUSTER, uri, table, count: CLIENTS }, what);
 
-  it('is one plain address, and another one for the standby', async () => {
+  it('provides one address for the primary and one for the standby', async () => {
     expect(uri).to.match(/^postgresql:\/\/app:[0-9a-f]+@[\d.]+:6432\/app$/);
     const query = 'select pg_is_in_recovery() as "isStandby"';
     expect(await ask(uri, query)).to.deep.equal([{ isStandby: false }]);
     expect(await ask(uri.replace(':6432', ':6433'), query)).to.deep.equal([{ isStandby: true }]);
   });
 
-  it('is encrypted for whoever asks, and can be verified by its address', async () => {
+  it('offers TLS with a certificate that is valid for its address', async () => {
     const ca = await deployment.mustPgswarm('connect', CLUSTER, '--ca');
     const direct = await deployment.mustPgswarm('connect', CLUSTER, '--with-password', '--direct');
     const [server = ''] = direct
@@ -68,7 +68,7 @@ describeInTurn(2, 'the endpoint of a pair', function () {
     }
   });
 
-  it('lets a new role in at once, and with a new password at once', async () => {
+  it('accepts new roles and changed passwords immediately', async () => {
     for (const [statement, password] of [
       ["create role reader login password 'one'", 'one'],
       ["alter role reader password 'two'", 'two'],
@@ -93,7 +93,7 @@ describeInTurn(2, 'the endpoint of a pair', function () {
     expect(clients.flatMap(({ errors }) => errors)).to.deep.equal([]);
   });
 
-  it('leads to the new primary when the old one is killed, and each client sees it once', async () => {
+  it('routes to the new primary after a failover, with at most two errors per client', async () => {
     const { term } = await deployment.ready(CLUSTER, 'pg1');
     const clients = await whileWriting('unplanned', async (writing) => {
       const sinceMs = performance.now();

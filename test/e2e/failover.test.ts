@@ -37,7 +37,7 @@ describe('failover on a real Swarm', function () {
   after(() => MatrixCluster.remove(deployment));
 
   for (const cell of cellsNamed(CHOSEN)) {
-    it(`${cell.title}: nothing is lost, nobody writes beside the primary, all is back`, async () => {
+    it(`${cell.title}: recovers without data loss or split-brain`, async () => {
       const { result, marks } = await runCell(cluster, cell, {
         ...{ number: 1, restMs: REST_MS, patience: PATIENCE },
       });

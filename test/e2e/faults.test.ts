@@ -33,7 +33,7 @@ spec:
     - { name: pg2, node: ${node}, port: ${port} }
 `;
 
-describe('faults around a cluster', function () {
+describe('infrastructure faults', function () {
   this.timeout(300_000);
   let deployment: Deployment;
 
@@ -60,13 +60,13 @@ describe('faults around a cluster', function () {
     );
   };
 
-  describe('on the way to Docker', () => {
+  describe('when connecting to Docker', () => {
     const pgswarmAt = (host: string) =>
       attempt([process.execPath, join(ROOT, 'dist/main.js'), 'status'], {
         env: { ...process.env, DOCKER_HOST: host },
       });
 
-    it('says that Docker cannot be reached', async () => {
+    it('reports that Docker is unreachable', async () => {
       const { code, stderr } = await pgswarmAt('tcp://127.0.0.1:9');
       expect(code).to.equal(1);
       expect(stderr)
@@ -74,13 +74,13 @@ describe('faults around a cluster', function () {
         .and.to.not.match(/\n\s+at /);
     });
 
-    it('says that this Docker is in no Swarm', async () => {
+    it('reports that the node is not in a Swarm', async () => {
       const { code, stderr } = await pgswarmAt(deployment.lab.hostDocker.host ?? '');
       expect(code).to.equal(1);
       expect(stderr).to.match(/not a swarm manager.*Run `docker swarm init` first/s);
     });
 
-    it('says that this node is no manager', async () => {
+    it('reports that the node is not a manager', async () => {
       await deployment.docker(['node', 'demote', 'n3']);
       try {
         const asked = ['docker', 'info', '--format', '{{.Swarm.ControlAvailable}}'];
@@ -90,7 +90,7 @@ describe('faults around a cluster', function () {
         });
         const { code, stderr } = await pgswarmAt(deployment.lab.docker('n3'));
         expect(code).to.equal(1);
-        expect(stderr).to.match(/Worker nodes.*Use a manager/s);
+        expect(stderr).to.match(/Worker nodes.*Connect to a Swarm manager/s);
       } finally {
         // Retry, because Swarm updates the node concurrently.
         await eventually(() => deployment.docker(['node', 'promote', 'n3']));
@@ -101,14 +101,14 @@ describe('faults around a cluster', function () {
   describe('before a server runs', () => {
     afterEach(remove);
 
-    itInTurn(1, 'says which node has not got the image', async () => {
+    itInTurn(1, 'reports the node that lacks the image', async () => {
       await apply({ image: 'pgswarm:none' });
-      await complains(/pg1 on n1 does not run: .*pgswarm:none.*bring it to n1/);
+      await complains(/pg1 on n1 is not running: .*pgswarm:none.*copy the image to n1/);
       await apply();
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(2, 'says that a label matches no node, or two', async () => {
+    itInTurn(2, 'reports a label that matches no node or several nodes', async () => {
       await apply({ node: '{ labels: { rack: z } }' });
       await complains(/NodeUnresolved: pg2: .*rack/);
       await deployment.docker(['node', 'update', '--label-add', 'rack=z', 'n2']);
@@ -121,7 +121,7 @@ describe('faults around a cluster', function () {
       await apply();
     });
 
-    itInTurn(3, 'says that the port is taken', async () => {
+    itInTurn(3, 'reports that the port is in use', async () => {
       const listen = [
         'docker',
         'run',
@@ -140,29 +140,29 @@ describe('faults around a cluster', function () {
         'EXEC:true',
       ]);
       await apply({ port: 5441 });
-      await complains(/pg2 on n2 does not run: .*port 5441 is taken on n2/);
+      await complains(/pg2 on n2 is not running: .*port 5441 is already in use on n2/);
       await deployment.lab.exec('n2', ['docker', 'rm', '-f', 'taken']);
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(4, 'refuses a volume that holds something else', async () => {
+    itInTurn(4, 'rejects a volume that contains unrelated files', async () => {
       await onVolume('touch /v/precious && chown 999:999 /v');
       await apply();
-      await complains(/VolumeForeign: .*pg2 on n2 is refused: .*precious/);
+      await complains(/VolumeForeign: .*could not use .*pg2 on n2: .*precious/);
       await onVolume('rm /v/precious');
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(5, 'says that the volume belongs to somebody else', async () => {
+    itInTurn(5, 'reports a volume with the wrong owner', async () => {
       // The volume must not be empty, or Docker would change its owner to the image's user.
       await onVolume('mkdir /v/lost+found && chown 0:0 /v && chmod 700 /v');
       await apply();
-      await complains(/VolumeUnusable: .*pg2 on n2 is refused: .*owner/i);
+      await complains(/VolumeUnusable: .*could not use .*pg2 on n2: .*owner/i);
       await onVolume('chown 999:999 /v');
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(5, 'says that the data volume is full', async () => {
+    itInTurn(5, 'reports that the data volume is full', async () => {
       const tmpfs = [
         '--opt',
         'type=tmpfs',
@@ -178,7 +178,7 @@ describe('faults around a cluster', function () {
       });
       await deployment.lab.exec('n2', ['docker', 'volume', 'create', ...tmpfs, VOLUME]);
       await apply();
-      await complains(/DataVolumeFull: pg2: .*free disk space/s);
+      await complains(/DataVolumeFull: pg2: .*free (?:up )?disk space/s);
       expect((await deployment.status(CLUSTER))!.primary).to.equal('pg1');
     });
 
@@ -206,36 +206,32 @@ describe('faults around a cluster', function () {
     const VOLUME = `pgswarm.${CLUSTER}.pg2.data`;
   });
 
-  itInTurn(
-    4,
-    'makes services and password secrets again that are gone, with the same passwords',
-    async () => {
-      const NOWHERE = 'node.labels.nowhere==true';
-      const names = ['pg1', 'pg2'].map((server) => `pgswarm-${CLUSTER}-${server}`);
-      await apply();
-      await deployment.ready(CLUSTER);
-      await deployment.sql(CLUSTER, 'create table kept as select 42 as answer');
-      const uri = await deployment.mustPgswarm('connect', CLUSTER, '--with-password');
-      const secrets = await deployment.docker([
-        ...['secret', 'ls', '-q', '--filter', `name=pgswarm.${CLUSTER}.`],
-      ]);
-      expect(secrets.split('\n')).to.have.length(3);
-      // Stop the operators so that they cannot recreate the services before the secrets are
-      // removed.
-      const update = ['service', 'update', '-q', '-d', 'pgswarm_operator'];
-      await deployment.docker([...update, '--constraint-add', NOWHERE]);
-      await eventually(async () => {
-        expect(await deployment.containers('pgswarm_operator')).to.have.length(0);
-      });
-      await deployment.docker(['service', 'rm', ...names]);
-      await eventually(() => deployment.docker(['secret', 'rm', ...secrets.split('\n')]));
-      await deployment.docker([...update, '--constraint-rm', NOWHERE]);
-      await eventually(async () => {
-        expect(await deployment.sql(CLUSTER, 'select answer from kept')).to.equal('42');
-      });
-      await deployment.ready(CLUSTER);
-      expect(await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).to.equal(uri);
-      await remove();
-    },
-  );
+  itInTurn(4, 'recreates deleted services and secrets with the same passwords', async () => {
+    const NOWHERE = 'node.labels.nowhere==true';
+    const names = ['pg1', 'pg2'].map((server) => `pgswarm-${CLUSTER}-${server}`);
+    await apply();
+    await deployment.ready(CLUSTER);
+    await deployment.sql(CLUSTER, 'create table kept as select 42 as answer');
+    const uri = await deployment.mustPgswarm('connect', CLUSTER, '--with-password');
+    const secrets = await deployment.docker([
+      ...['secret', 'ls', '-q', '--filter', `name=pgswarm.${CLUSTER}.`],
+    ]);
+    expect(secrets.split('\n')).to.have.length(3);
+    // Stop the operators so that they cannot recreate the services before the secrets are
+    // removed.
+    const update = ['service', 'update', '-q', '-d', 'pgswarm_operator'];
+    await deployment.docker([...update, '--constraint-add', NOWHERE]);
+    await eventually(async () => {
+      expect(await deployment.containers('pgswarm_operator')).to.have.length(0);
+    });
+    await deployment.docker(['service', 'rm', ...names]);
+    await eventually(() => deployment.docker(['secret', 'rm', ...secrets.split('\n')]));
+    await deployment.docker([...update, '--constraint-rm', NOWHERE]);
+    await eventually(async () => {
+      expect(await deployment.sql(CLUSTER, 'select answer from kept')).to.equal('42');
+    });
+    await deployment.ready(CLUSTER);
+    expect(await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).to.equal(uri);
+    await remove();
+  });
 });

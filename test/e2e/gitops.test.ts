@@ -70,12 +70,12 @@ describeInTurn(4, 'an operator that follows a Git repository', function () {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('makes the cluster that was pushed', async () => {
+  it('creates a cluster from a pushed file', async () => {
     const { source } = await deployment.ready(CLUSTER, 'pg1');
     expect(source).to.deep.include({ kind: 'git', path: FILE });
   });
 
-  it('moves the primary when that is pushed', async () => {
+  it('switches over when a commit changes the primary', async () => {
     const id = jane.write(FILE, pair('pg2')).push('Move the primary');
     const pushedAtMs = Date.now();
     await deployment.ready(CLUSTER, 'pg2');
@@ -83,10 +83,10 @@ describeInTurn(4, 'an operator that follows a Git repository', function () {
     const begun = events.findLast(({ rule }) => rule === 'switchover-begin')!;
     console.log(`      begun ${Date.parse(begun.at) - pushedAtMs} ms after the push`);
     const { stdout } = await deployment.pgswarm('events', CLUSTER);
-    expect(stdout).to.include(`commit ${id.slice(0, 7)} by Jane Doe`);
+    expect(stdout.replaceAll(/\s+/g, ' ')).to.include(`commit ${id.slice(0, 7)} by Jane Doe`);
   });
 
-  it('does the same under another leader, and goes on while the Git server is away', async () => {
+  it('resumes syncing after a Git outage and a change of leading operator', async () => {
     await server.stop();
     await deployment.until(CLUSTER, 'an unreachable repository', ({ conditions }) =>
       conditions.some(({ type, status }) => type === 'SourceFollowed' && status === 'False'),

@@ -81,7 +81,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
   /** Checks that writes continue after a maintenance operation. */
   const goesOn = async (): Promise<void> => writer.waitForWrites(20, 120_000);
 
-  it('takes a third server in: cloned, a peer, counted for commits, with its slot everywhere', async () => {
+  it('adds a third server as a synchronous standby with a slot on every other server', async () => {
     await apply();
     await deployment.until(CLUSTER, 'three in the guarantee', ({ synchronous }) =>
       JSON.stringify(synchronous).includes('pg3'),
@@ -103,10 +103,10 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
   });
 
-  it('replaces the data of a standby by a new copy while writes go on', async () => {
+  it('reclones a standby while writes continue', async () => {
     await must('reclone', CLUSTER, 'pg3', '--replace-data', '--yes');
     await eventually(async () => {
-      expect(await must('events', CLUSTER)).to.include('pg3 has been cloned again and follows');
+      expect(await must('events', CLUSTER)).to.include('pg3 was recloned and is replicating');
     });
     await goesOn();
     const rowsOn = async (name: string): Promise<number> => {
@@ -122,12 +122,14 @@ describeInTurn(3, 'maintenance of three servers', function () {
     });
   });
 
-  it('does nothing while it is paused, not even when the spec changes', async () => {
+  it('makes no changes while paused, even if the spec changes', async () => {
     await must('pause', CLUSTER);
     const file = deployment.file('upkeep.yaml', spec({ primary: 'pg2' }));
     await must('apply', '-f', file);
-    await deployment.until(CLUSTER, 'a pause that says what it keeps from', ({ decision }) =>
-      /otherwise: pg2 is to be primary/.test(decision.because),
+    await deployment.until(
+      CLUSTER,
+      'a decision that names the deferred switchover',
+      ({ decision }) => /pending: pg2 should replace pg1 as primary/.test(decision.because),
     );
     await must('resume', CLUSTER);
     await deployment.ready(CLUSTER, 'pg2');
@@ -146,7 +148,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
   });
 
-  it('moves the primary away from a node that is emptied, and does not fight over it', async () => {
+  it('moves the primary off a drained node and does not fail back automatically', async () => {
     await deployment.docker(['node', 'update', '--availability', 'drain', 'n1']);
     const { primary, lastChange, conditions } = await deployment.until(
       CLUSTER,
@@ -165,7 +167,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
   });
 
-  it('feeds a server from the archives alone, keeps it an hour behind, and takes it back', async () => {
+  it('changes a standby to archive-only, then delayed, then normal replication', async () => {
     const pg3Is = async (words: string): Promise<unknown> =>
       deployment.until(CLUSTER, `pg3 ${words}`, ({ servers }) =>
         servers.some(({ name, state }) => name === 'pg3' && state === words),
@@ -187,7 +189,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
 
     await apply({ late: 'applyDelay: 1h' });
-    await pg3Is('streaming, delayed by 1h on purpose');
+    await pg3Is('streaming, delayed by 1h');
     await eventually(async () =>
       expect(await onPg3('show recovery_min_apply_delay')).to.equal('1h'),
     );
@@ -205,7 +207,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
   });
 
-  it('lets a server go: out of the peers and the guarantee first, then its service and slot', async () => {
+  it('removes the service and slot of a removed server but keeps its volume', async () => {
     await apply({ servers: ['pg1', 'pg2'] });
     // The cluster becomes ready before the service is removed.
     const filter = ['--filter', `name=pgswarm-${CLUSTER}-pg3`];
@@ -220,7 +222,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
   });
 
-  it('has lost nothing that was acknowledged', async () => {
+  it('loses no acknowledged writes', async () => {
     await writer.stop();
     expect(await writer.missingOnPrimary()).to.deep.equal([]);
   });

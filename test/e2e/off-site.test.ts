@@ -16,7 +16,7 @@ const CLUSTER = 'far';
 const SECRET = 'far-off-site';
 const ROWS = 'select array_agg(n order by n) from numbers';
 
-describeInTurn(4, 'copies off site from a real Swarm', function () {
+describeInTurn(4, 'off-site copies on a real Swarm', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let bucket: Bucket;
@@ -75,15 +75,15 @@ ${bootstrap}`,
     await bucket.close();
   });
 
-  it('are made by the standby, whichever server that is', async () => {
+  it('are uploaded by the current standby', async () => {
     await deployment.mustPgswarm('backup', CLUSTER);
     await deployment.sql(CLUSTER, 'insert into numbers values (2)');
     await copied('pg2');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.match(
-      /off site: restorable up to \S+Z \(1 backup, .*uploader pg2\)/,
+      /off-site: restorable up to \S+Z \(1 backup, .*uploader pg2\)/,
     );
     expect(await deployment.mustPgswarm('drill', CLUSTER, '--remote')).to.match(
-      /had back from off site: restored on pg2/,
+      /Off-site restore drill passed: restored on pg2/,
     );
     await apply(CLUSTER, 'pg2');
     await deployment.ready(CLUSTER, 'pg2');
@@ -91,7 +91,7 @@ ${bootstrap}`,
     await copied('pg1');
   });
 
-  it('bring everything back when the cluster and its volumes are gone', async () => {
+  it('restore all data after the cluster and its volumes are deleted', async () => {
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
     const restore = `{ remote: true, from: ${CLUSTER}, target: { latest: true } }`;
     await apply('back', 'pg1', `  bootstrap: { restore: ${restore} }\n`);

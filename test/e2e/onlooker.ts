@@ -94,7 +94,7 @@ export class Onlooker {
 
   /** Reads a record from the store. */
   async record<T>(name: string): Promise<T> {
-    if ((await this.manager()) === null) throw new Error('no manager of the lab answers');
+    if ((await this.manager()) === null) throw new Error('no manager in the lab is reachable');
     const record = await this.#manager!.swarm.store.read<T>(name);
     if (record === null) throw new Error(`there is no record ${name}`);
     return record.value;

@@ -2,12 +2,12 @@
 import { expect } from 'chai';
 import { linesToldBut, STORY, tell } from './chapters';
 
-describe('the pages', () => {
-  it('tell no command that is in no chapter', () => {
+describe('the documentation', () => {
+  it('contains no untested command', () => {
     expect(Object.values(STORY).flat()).to.include.members(linesToldBut('docs/manual/tutorial.md'));
   });
 });
 
-tell(4, 'a file');
-tell(2, 'a look');
+tell(4, 'cluster files');
+tell(2, 'inspection');
 tell(3, 'the operators', 'maintenance');

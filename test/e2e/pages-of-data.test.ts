@@ -2,4 +2,4 @@
 import { tell } from './chapters';
 
 tell(5, 'backups', 'restores');
-tell(1, 'the root key', 'the end');
+tell(1, 'the root key', 'deletion');

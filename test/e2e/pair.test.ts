@@ -64,8 +64,8 @@ describe('a pair on a real Swarm', function () {
   const rows = (): Promise<string> =>
     deployment.sql(CLUSTER, 'select count(*) from pgswarm_writer');
 
-  describe('of one file', () => {
-    it('is made', async () => {
+  describe('in normal operation', () => {
+    it('is created from a cluster file', async () => {
       await declare('pg1');
       const status = await deployment.ready(CLUSTER, 'pg1');
       expect(status.servers.map(({ name, role, state }) => ({ name, role, state }))).to.deep.equal([
@@ -94,7 +94,7 @@ describe('a pair on a real Swarm', function () {
       }
     });
 
-    it('shows itself on the web page to whoever has the link, and every change', async () => {
+    it('shows live changes on the web page', async () => {
       const link = await deployment.mustPgswarm('page');
       const page = await openPage(link.trim());
       try {
@@ -107,7 +107,7 @@ describe('a pair on a real Swarm', function () {
       await declare('pg1');
     });
 
-    it('is found and measured by Prometheus with the configuration of the manifests', async function () {
+    it('is discovered and scraped by Prometheus with the supplied configuration', async function () {
       const programs = findPrometheus();
       if (programs === null) this.skip();
       const prometheus = await prometheusIn(deployment, programs);
@@ -143,7 +143,7 @@ describe('a pair on a real Swarm', function () {
       expect(status.term).to.equal(before + 4);
     });
 
-    it('refuses a primary that is none of its servers, and changes nothing', async () => {
+    it('rejects an unknown primary without making changes', async () => {
       const file = deployment.file('pair.yaml', pair('pg9'));
       const { code, stderr } = await deployment.pgswarm('apply', '-f', file);
       expect(code).to.equal(1);
@@ -157,7 +157,7 @@ describe('a pair on a real Swarm', function () {
   describeInTurn(1, 'with a target that lags', () => {
     const LITTLE = '  switchover: { maxLag: 1MB, timeout: 5s }\n';
 
-    it('refuses the switchover, says why, and does it when the lag is gone', async () => {
+    it('blocks the switchover with a reason until the standby catches up', async () => {
       await declare('pg1', LITTLE);
       const release = await deployment.holdReplay(CLUSTER, 'pg2');
       await deployment.sql(CLUSTER, 'create table filler as select generate_series(1, 200000) n');
@@ -177,7 +177,7 @@ describe('a pair on a real Swarm', function () {
       await whileWriting(async () => {
         const file = deployment.file('pair.yaml', pair('pg1', LITTLE));
         await deployment.mustPgswarm('apply', '-f', file);
-        const status = await deployment.until(CLUSTER, 'the way back', ({ conditions }) =>
+        const status = await deployment.until(CLUSTER, 'an aborted switchover', ({ conditions }) =>
           conditions.some(({ reason }) => reason === 'SwitchoverGivenUp'),
         );
         expect(status.primary).to.equal('pg2');
@@ -193,7 +193,7 @@ describe('a pair on a real Swarm', function () {
     });
   });
 
-  describeInTurn(4, 'with operators that die', () => {
+  describeInTurn(4, 'with operator failures', () => {
     const PATIENT = '  switchover: { timeout: 2m }\n';
 
     // The simulation covers operator failures in the other phases.
@@ -224,7 +224,7 @@ describe('a pair on a real Swarm', function () {
           await deployment.mustPgswarm('apply', '-f', file);
           await deployment.untilPhase(CLUSTER, 'stopping');
           await deployment.killLeader();
-          await deployment.until(CLUSTER, 'the way back', ({ conditions }) =>
+          await deployment.until(CLUSTER, 'an aborted switchover', ({ conditions }) =>
             conditions.some(({ reason }) => reason === 'SwitchoverGivenUp'),
           );
         } finally {
@@ -236,10 +236,10 @@ describe('a pair on a real Swarm', function () {
     });
   });
 
-  describe('under faults, with a failover that waits for a person', () => {
+  describe('under faults, with manual failover', () => {
     const MANUAL = '  failover: { mode: manual }\n';
 
-    it('has its standby back after its container was killed', async () => {
+    it('recovers the standby after its container is killed', async () => {
       await declare('pg1', MANUAL);
       await whileWriting(async () => {
         await deployment.killContainer('pgswarm-orders-pg2');
@@ -247,7 +247,7 @@ describe('a pair on a real Swarm', function () {
       });
     });
 
-    it('has its primary back, as primary and with all data, after its container was killed', async () => {
+    it('recovers the primary with all data after its container is killed', async () => {
       await whileWriting(async () => {
         await deployment.killContainer('pgswarm-orders-pg1');
         await deployment.ready(CLUSTER, 'pg1');
@@ -269,7 +269,7 @@ describe('a pair on a real Swarm', function () {
       expect(stdout).to.not.match(/automatic recovery in progress/);
     });
 
-    it('puts a service back that was removed by hand, with its data', async () => {
+    it('recreates a manually removed service with its data', async () => {
       const before = await rows();
       await deployment.replacing('pgswarm-orders-pg1', async () => {
         await deployment.docker(['service', 'rm', 'pgswarm-orders-pg1']);
@@ -278,7 +278,7 @@ describe('a pair on a real Swarm', function () {
       expect(await rows()).to.equal(before);
     });
 
-    itInTurn(5, 'puts a service right that was edited by hand', async () => {
+    itInTurn(5, 'reverts a manual change to a service', async () => {
       const edit = 'service update -d -q --env-add PGSWARM_SERVER=pg9 pgswarm-orders-pg2';
       await deployment.docker(edit.split(' '));
       await deployment.untilLogged(
@@ -288,7 +288,7 @@ describe('a pair on a real Swarm', function () {
       await deployment.ready(CLUSTER, 'pg1');
     });
 
-    it('refuses a volume that was emptied behind its back, until a person says that it is gone', async () => {
+    it('rejects an unexpectedly empty volume until the user runs reclone', async () => {
       // Empty the volume while the container is paused, because Swarm quickly replaces a killed
       // one.
       const empty = `rm -rf $(docker volume inspect -f '{{.Mountpoint}}' ${PG2_VOLUME})/*`;
@@ -303,13 +303,13 @@ describe('a pair on a real Swarm', function () {
         conditions.some(({ reason }) => reason === 'VolumeMissing'),
       );
       expect(status.conditions.find(({ reason }) => reason === 'VolumeMissing')!.message).to.match(
-        /pgswarm\.orders\.pg2\.data on n2 is empty, but .* was expected there.*pgswarm reclone orders pg2/,
+        /pgswarm\.orders\.pg2\.data on n2 is empty, but should contain the data of pg2.*pgswarm reclone orders pg2/,
       );
       await deployment.mustPgswarm('reclone', CLUSTER, 'pg2', '--yes');
       await deployment.ready(CLUSTER, 'pg1');
     });
 
-    itInTurn(3, 'can be deleted and made again on the volumes that were kept', async () => {
+    itInTurn(3, 'can be deleted and recreated on the retained volumes', async () => {
       const before = await rows();
       const said = await deployment.pgswarm('delete', CLUSTER, '--yes');
       expect(said.code, said.stderr).to.equal(0);
@@ -324,7 +324,7 @@ describe('a pair on a real Swarm', function () {
       await whileWriting(() => declare('pg2', MANUAL));
     });
 
-    it('is gone with its volumes when the user asks for it', async () => {
+    it('is deleted together with its volumes with --volumes', async () => {
       const said = await deployment.pgswarm('delete', CLUSTER, '--volumes', '--yes');
       expect(said.code, said.stderr).to.equal(0);
       for (const node of deployment.lab.nodes()) {

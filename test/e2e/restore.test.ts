@@ -73,7 +73,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
 
   after(async () => deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes'));
 
-  it('is refused without a backup, and nothing is touched', async () => {
+  it('is rejected without a backup and changes nothing', async () => {
     const { code, stderr } = await deployment.pgswarm('restore', CLUSTER, '--latest', '--yes');
     expect(code).to.not.equal(0);
     expect(stderr).to.match(/backup/);
@@ -81,7 +81,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
     expect([phase, term]).to.deep.equal(['Ready', 1]);
   });
 
-  it('is tried on a copy first, which a standby makes of what is not archived yet', async () => {
+  it('can be previewed on a standby, including WAL that is not archived yet', async () => {
     await deployment.mustPgswarm('backup', CLUSTER);
     await write('first');
     beforeDrop = await write('second');
@@ -93,7 +93,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
     await deployment.ready(CLUSTER, 'pg1');
   });
 
-  it('shows the table as it was before it was dropped, to nobody outside', async () => {
+  it('recovers a dropped table and stays read-only until accepted', async () => {
     await restore('--time', beforeDrop, '--yes');
     expect(await rows()).to.equal('first second');
     const { conditions } = (await deployment.status(CLUSTER))!;
@@ -104,7 +104,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
     expect(outside.stderr).to.match(/read-only/);
   });
 
-  it('is taken back without a trace', async () => {
+  it('can be undone completely', async () => {
     await restore('--undo');
     await deployment.ready(CLUSTER, 'pg1');
     expect(await sql("select count(*) from pg_class where relname = 'history'")).to.equal('0');
@@ -113,7 +113,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
     ).to.equal(true);
   });
 
-  it('is accepted: a new timeline, which the other server follows', async () => {
+  it('starts a new timeline when accepted, which the standby follows', async () => {
     await restore('--time', beforeDrop, '--yes');
     await restore('--accept', '--yes');
     expect(await rows()).to.equal('first second');
@@ -122,7 +122,7 @@ describeInTurn(2, 'a restore in place on a real Swarm', function () {
     await everywhere();
   });
 
-  it('leads over a failover, too, back to before it', async () => {
+  it('can recover to a point before a failover', async () => {
     beforeFailover = await write('fourth');
     await deployment.killContainer(`pgswarm-${CLUSTER}-pg1`);
     await redundant();

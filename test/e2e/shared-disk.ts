@@ -45,7 +45,7 @@ export class SharedDisk {
       node,
       `[ -e ${this.#device} ] || mknod ${this.#device} b 7 ${number}
       mkdir -p ${SHARED}
-      # What a run that was broken off has left there is another disk.
+      # An aborted run may have left a different disk mounted here.
       if mountpoint -q ${SHARED}; then
         [ "$(findmnt -no SOURCE ${SHARED})" != ${this.#device} ] || exit 0
         umount --lazy ${SHARED}

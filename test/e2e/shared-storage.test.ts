@@ -27,7 +27,7 @@ spec:
     - { name: pg3, node: { hostname: n3 }, port: 5453 }
 `;
 
-describeInTurn(3, 'one set of data on shared storage', function () {
+describeInTurn(3, 'a cluster on shared storage', function () {
   this.timeout(400_000);
   let deployment: Deployment;
   let disk: SharedDisk | null = null;
@@ -94,7 +94,7 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     await disk?.remove();
   });
 
-  it('moves with the declared primary', async () => {
+  it('switches over to the declared primary', async () => {
     const sinceMs = writer!.now();
     await apply('pg2');
     await writer!.waitForWrites(50, 60_000);
@@ -103,7 +103,7 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     await untilOthersAreReady();
   });
 
-  it('goes on elsewhere when the node is lost, and the node is ready again when it is back', async () => {
+  it('fails over when a node is lost, and lets the node rejoin', async () => {
     const sinceMs = writer!.now();
     await deployment.lab.kill('n2');
     await writer!.waitForWrites(50, 60_000);
@@ -116,7 +116,7 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     expect(writer!.longestGap(sinceMs).durationMs).to.be.below(30_000);
   });
 
-  it('is not harmed by a node that was frozen and goes on', async () => {
+  it('is not corrupted by a frozen node that resumes', async () => {
     const before = await primaryNow();
     const sinceMs = writer!.now();
     await deployment.lab.freeze(nodeOf(before));
@@ -133,7 +133,7 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     expect(await onServer(await primaryNow(), btrees)).to.equal('t');
   });
 
-  it('does not count on a node where the storage is not mounted', async () => {
+  it('treats a server as ineligible if its node has not mounted the storage', async () => {
     const primary = await primaryNow();
     const server = ['pg1', 'pg2', 'pg3'].find((name) => name !== primary) ?? '';
     const restart = async (): Promise<void> =>
@@ -148,7 +148,7 @@ describeInTurn(3, 'one set of data on shared storage', function () {
     );
     const { eligible, because } = servers.find(({ name }) => name === server)!;
     expect({ eligible, because }).to.deep.include({ eligible: false });
-    expect(because).to.match(/cannot be used|does not see|is refused/);
+    expect(because).to.match(/could not use the|cannot be used|cannot find the data/);
     // The new mount becomes visible when the container is next replaced, which happens
     // automatically.
     await disk!.mount(nodeOf(server));

@@ -73,7 +73,7 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
     await deployment.clear();
   });
 
-  it('follows the primary from its first row on', async () => {
+  it('starts replicating from the primary', async () => {
     const uri = (await deployment.mustPgswarm('connect', SOURCE, '--with-password')).trim();
     writers = [1, 2].map(() => new Writer(uri, { table: TABLE, intervalMs: 20 }));
     for (const writer of writers) await writer.start();
@@ -117,12 +117,12 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
   const settled = async (isSo: (status: Status) => boolean): Promise<Status> =>
     await deployment.until(
       SOURCE,
-      'the wanted primary, which all others follow',
+      'the expected primary with all standbys streaming',
       (status) => isSettled(status) && isSo(status),
     );
 
   for (let round = 1; round <= ROUNDS; round += 1) {
-    it(`goes on after switchovers and a lost primary, round ${round} of ${ROUNDS}`, async () => {
+    it(`continues after switchovers and a failover, round ${round} of ${ROUNDS}`, async () => {
       for (const server of ['pg2', 'pg3']) {
         // The previous round may already have promoted this server.
         if ((await deployment.status(SOURCE))?.primary !== server) {
@@ -141,7 +141,7 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
     });
   }
 
-  it('has every row of the primary, and none twice', async () => {
+  it('has every row exactly once', async () => {
     await Promise.all(writers.map(async (writer) => await writer.stop()));
     const expected = await deployment.sql(SOURCE, ROWS);
     await eventually(async () => expect(await deployment.sql(COPY, ROWS)).to.equal(expected));

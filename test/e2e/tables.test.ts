@@ -20,7 +20,7 @@ const TABLE =
   'create table orders (run text, id integer, at timestamptz not null default clock_timestamp(), primary key (run, id))';
 const CONTENTS = "select count(*), md5(string_agg(o::text, ' ' order by run, id)) from orders o";
 
-describeInTurn(3, 'a table that follows another cluster', function () {
+describeInTurn(3, 'a logically replicated table', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let writer: Writer;
@@ -110,7 +110,7 @@ ${more}`;
     await deployment.docker(['secret', 'rm', SECRET]);
   });
 
-  it('is copied, and followed', async () => {
+  it('is copied and then kept up to date', async () => {
     await follows();
     await writer.waitForWrites(100);
     expect(await deployment.mustPgswarm('status', SUBSCRIBER)).to.match(
@@ -119,14 +119,14 @@ ${more}`;
     expect(Number((await deployment.sql(SUBSCRIBER, CONTENTS)).split('|')[0])).to.be.greaterThan(0);
   });
 
-  it('is followed by the next primary of the subscriber', async () => {
+  it('keeps replicating after a switchover of the subscriber', async () => {
     await applySubscriber('pg2');
     await deployment.ready(SUBSCRIBER, 'pg2');
     await follows();
     await writer.waitForWrites(100);
   });
 
-  it('is followed on the next primary of the publisher', async () => {
+  it('keeps replicating after a switchover of the publisher', async () => {
     await applyPublisher('pg2');
     await deployment.ready(PUBLISHER, 'pg2');
     await writer.waitForWrites(100, 120_000);
@@ -138,13 +138,13 @@ ${more}`;
     await follows();
   });
 
-  it('has the same rows on both when nobody writes any more', async () => {
+  it('has the same rows in both clusters after writes stop', async () => {
     await writer.stop();
     expect(await writer.missingOnPrimary()).to.deep.equal([]);
     await areSame();
   });
 
-  it('is named when a failover has lost its changes, and what is said of it brings them back', async () => {
+  it('is reported when a failover loses changes, and the suggested statements repair it', async () => {
     const lost = "select count(*) from orders where run = 'lost'";
     await withoutReplication('pg1', async () => {
       await deployment.sql(PUBLISHER, "insert into orders select 'lost', generate_series(1, 100)");
@@ -165,7 +165,7 @@ ${more}`;
     );
     expect(await deployment.sql(SUBSCRIBER, lost)).to.equal('0');
     const message = conditions.find(({ type }) => type === 'DatabasesReady')?.message ?? '';
-    const words = /in the database app: (ALTER .*); TRUNCATE them first, and then: (DROP .*?)\. /;
+    const words = /in database app: (ALTER .*); TRUNCATE them first, then run: (DROP .*?)\. /;
     const [, before = '', after = ''] = words.exec(message) ?? [];
     for (const statement of [before, 'truncate orders', after]) {
       await deployment.inside(`pgswarm-${SUBSCRIBER}-pg1`, [
@@ -192,7 +192,7 @@ ${more}`;
     await act().finally(() => change('-D'));
   }
 
-  it('is left as it is when the subscription is taken out of the file, and its slot is dropped', async () => {
+  it('keeps its rows when the subscription is removed and its slot is dropped', async () => {
     const rows = await deployment.sql(SUBSCRIBER, CONTENTS);
     await applySubscriber('pg1', false);
     const slots = "select count(*) from pg_replication_slots where slot_type = 'logical'";

@@ -15,13 +15,13 @@ const ENDED_BY_TIMEOUT = 124;
 /** The errors that these commands may legitimately produce on a healthy cluster. */
 const REFUSALS: Readonly<Record<string, RegExp>> = {
   'pgswarm load orders 20261121T050000Z --database app': /exists/,
-  'pgswarm promote orders pg1': /is the primary of orders already/,
-  'pgswarm promote orders pg2 --accept-data-loss': /Nothing has to be lost/,
-  'pgswarm promote orders pg2 --primary-is-dead --yes': /pg1 is not dead/,
+  'pgswarm promote orders pg1': /is already the primary of orders/,
+  'pgswarm promote orders pg2 --accept-data-loss': /A switchover without data loss is possible/,
+  'pgswarm promote orders pg2 --primary-is-dead --yes': /Cannot use --primary-is-dead: pg1 reports/,
 };
 /** Temporary errors while a dump is copied, the operators restart or a server is cloned. */
 const PASSING =
-  /and not on the primary|No operator leads|the web page is not served|has no data yet/;
+  /but not on the primary|currently no leading operator|the web page is disabled|has no data yet/;
 /** Shell functions that stand in for the programs used in the documentation. */
 const SHELL = `
   pgswarm() { node "${ROOT}/dist/main.js" "$@"; }
@@ -52,6 +52,8 @@ export class Terminal {
 
   async type(line: string): Promise<string> {
     const typed = line
+      // The output of `init` must not overwrite the cluster file that the other commands use.
+      .replace(/^(pgswarm init .*) > .*/, '$1')
       .replace('--name quickstart', `--name ${this.#deployment.lab.name}`)
       .replace(/\S*(pair|orders|a)\.yaml/, this.#pair)
       .replace(/\S*(restored|b)\.yaml/, this.#restored)
@@ -68,7 +70,7 @@ export class Terminal {
     const once = FOLLOWS.test(line) ? 'timeout 2 bash -c "$LINE"' : 'eval "$LINE"';
     const cwd = line.startsWith('npm ') ? ROOT : dirname(this.#pair);
     const { code, stdout, stderr } = await waitFor(
-      'what has to be there first',
+      'temporary errors to clear',
       180_000,
       async () => {
         const result = await attempt(['bash', '-c', `${SHELL} ${once}`], { env, cwd });

@@ -35,7 +35,8 @@ describe('the tutorial', function () {
    */
   async function watch(): Promise<void> {
     const sight = sights.shift()!;
-    const see = (): Promise<Status> => deployment.until(CLUSTER, 'what the tutorial tells', sight);
+    const see = (): Promise<Status> =>
+      deployment.until(CLUSTER, 'the state described in the tutorial', sight);
     await see().catch(async (error: unknown) => {
       if (!(await deployment.lab.restartAbsent())) throw error;
       await see();

@@ -79,7 +79,7 @@ function testUpgrade(release: Release): void {
     await act();
     await writer.waitForWrites(20, 60_000);
     const { durationMs } = writer.longestGap(sinceMs);
-    console.log(`      ${what}: ${Math.round(durationMs)} ms without writes at most`);
+    console.log(`      ${what}: longest write downtime ${Math.round(durationMs)} ms`);
   };
 
   const endpoints = isFirst ? [] : SERVERS.map((server) => `pgswarm-${CLUSTER}-${server}_rw`);
@@ -155,7 +155,7 @@ function testUpgrade(release: Release): void {
   it('restarts no server or endpoint when the operators are upgraded', async () => {
     const before = await postmasters();
     const containers = await endpointContainers();
-    await under('other operators', () => must('upgrade', '--image', productImage));
+    await under('operator upgrade', () => must('upgrade', '--image', productImage));
     const status = await deployment.ready(CLUSTER, 'pg1');
     expect(status).to.include({ image: oldImage, upgrade: productImage });
     expect(await postmasters()).to.deep.equal(before);
@@ -164,8 +164,8 @@ function testUpgrade(release: Release): void {
     await expectEndpointServes();
   });
 
-  it('gives the servers the new image when a person says so', async () => {
-    await under('other servers', () => must('upgrade', CLUSTER));
+  it('upgrades the servers on request', async () => {
+    await under('server upgrade', () => must('upgrade', CLUSTER));
     expect(await images()).to.deep.equal(all(productImage));
     await deployment.ready(CLUSTER, 'pg1');
     await expectEndpointServes();
@@ -178,7 +178,7 @@ function testUpgrade(release: Release): void {
     });
   }
 
-  it('goes back', async () => {
+  it('can be rolled back', async () => {
     await under(`rollback to ${release.version}`, async () => {
       await must('upgrade', '--image', oldImage);
       // The operators of 0.1.0 update the servers automatically.
@@ -187,13 +187,13 @@ function testUpgrade(release: Release): void {
         (await images()).every((image) => image === oldImage) ? true : undefined,
       );
       // The operators of 0.1.0 do not switch back to the declared primary.
-      await deployment.until(CLUSTER, 'every server at work', ({ servers }) =>
+      await deployment.until(CLUSTER, 'all servers running', ({ servers }) =>
         servers.every(({ role, streaming }) => role === 'primary' || streaming),
       );
     });
   });
 
-  it('has lost nothing that was acknowledged', async () => {
+  it('loses no acknowledged writes', async () => {
     await writer.stop();
     expect(writer.acknowledged).to.be.above(1000);
     expect(await writer.missingOnPrimary()).to.deep.equal([]);

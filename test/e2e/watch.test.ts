@@ -57,16 +57,16 @@ describeInTurn(2, 'an operator that watches a folder', function () {
     for (const node of deployment.lab.nodes()) await save(node, text);
   };
 
-  it('makes the cluster that a file describes', async () => {
+  it('creates the cluster that a file declares', async () => {
     await deployment.ready(CLUSTER, 'pg1');
   });
 
-  it('moves the primary when the file is saved with another one', async () => {
+  it('switches over when the file declares a different primary', async () => {
     await saveEverywhere(pair('pg2'));
     await deployment.ready(CLUSTER, 'pg2');
   });
 
-  it('refuses a file with faults, keeps the last good spec, and says so', async () => {
+  it('reports an invalid file and keeps the last valid spec', async () => {
     await saveEverywhere(pair('pg7'));
     const status = await deployment.until(CLUSTER, 'a refusal', ({ conditions }) =>
       conditions.some(({ reason }) => reason === 'SpecRefused'),
@@ -78,7 +78,7 @@ describeInTurn(2, 'an operator that watches a folder', function () {
     await deployment.ready(CLUSTER, 'pg2');
   });
 
-  it('refuses a file that names a secret which nobody has allowed', async () => {
+  it('rejects a file that uses a secret outside the allowlist', async () => {
     await saveEverywhere(`${pair('pg2')}  tls: { secret: payroll }\n`);
     const status = await deployment.until(CLUSTER, 'a refusal', ({ conditions }) =>
       conditions.some(({ reason }) => reason === 'SpecRefused'),

@@ -234,7 +234,7 @@ async function transcribe({ world: make, commands }: Transcript): Promise<string
 /** Normalizes the elapsed time in progress lines, which depends on the machine. */
 const timeless = (text: string): string => text.replaceAll(/^ +\d+\.\d s {2}/gm, '  0.0 s  ');
 
-describe('transcripts of the command line', () => {
+describe('CLI transcripts', () => {
   const before = process.cwd();
   beforeEach(() => process.chdir(ROOT));
   afterEach(() => process.chdir(before));

@@ -26,7 +26,7 @@ export async function arrange(cluster: MatrixCluster, cell: Cell): Promise<Scene
       return look(cluster, await cluster.settled());
     }
   }
-  throw new Error(`${cell.name}: the leaders could not be brought to where they are wanted`);
+  throw new Error(`${cell.name}: could not move the leaders to the required nodes`);
 }
 
 /** Performs one step of the arrangement. Returns null if the arrangement is complete. */
@@ -72,7 +72,7 @@ async function leadMoved({ deployment }: MatrixCluster): Promise<void> {
     await deployment.docker(['node', 'update', '--label-rm', LEAD_LABEL, node]).catch(() => null);
   }
   await deployment.letMoveSwarmLead(true);
-  await waitFor('the operators to move the lead of the Swarm', leadMovedMaxMs, async () => {
+  await waitFor('the operators to move the Swarm leader', leadMovedMaxMs, async () => {
     const managers = (await lab.status()).map(({ manager }) => manager);
     const areComplete = managers.every((each) => each === 'Leader' || each === 'Reachable');
     return areComplete && (await swarmLeader(lab)) !== before ? true : undefined;

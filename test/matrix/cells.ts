@@ -67,7 +67,7 @@ const processes: readonly Cell[] = [
   },
   {
     name: 'manager-freeze',
-    title: 'instance manager SIGSTOP, PostgreSQL lives',
+    title: 'instance manager SIGSTOP, PostgreSQL still running',
     fault: faults.freezeManager,
     until: 'moved',
     primary: 'moves',
@@ -107,7 +107,7 @@ const nodes: readonly Cell[] = [
   },
   {
     name: 'node-kill-lead-moved',
-    title: 'node killed from which `--move-swarm-lead` had taken the lead',
+    title: 'node killed after `--move-swarm-lead` moved the leadership',
     fault: faults.killNode,
     until: 'moved',
     primary: 'moves',
@@ -117,7 +117,7 @@ const nodes: readonly Cell[] = [
   },
   {
     name: 'standby-kill-swarm-leader',
-    title: 'node of a standby killed that led the Swarm',
+    title: "standby's node killed while Swarm leader",
     fault: faults.killSwarmLeader,
     until: 25_000,
     primary: 'stays',
@@ -128,7 +128,7 @@ const nodes: readonly Cell[] = [
   },
   {
     name: 'node-kill-operator',
-    title: 'node killed whose operator led',
+    title: 'node killed with the leading operator',
     fault: faults.killNode,
     until: 'moved',
     primary: 'moves',
@@ -161,7 +161,7 @@ const nodes: readonly Cell[] = [
 const cables: readonly Cell[] = [
   {
     name: 'node-cut',
-    title: 'node cut off from everybody',
+    title: 'node fully isolated',
     fault: faults.cutNode,
     until: 'moved',
     primary: 'moves',
@@ -205,7 +205,7 @@ const cables: readonly Cell[] = [
   },
   {
     name: 'outgoing-cut',
-    title: 'what the primary’s node sends is lost',
+    title: "primary's outgoing packets dropped",
     fault: faults.cutOutgoing,
     until: 'moved',
     primary: 'moves',
@@ -215,7 +215,7 @@ const cables: readonly Cell[] = [
   },
   {
     name: 'incoming-cut',
-    title: 'what the primary’s node should hear is lost',
+    title: "primary's incoming packets dropped",
     fault: faults.cutIncoming,
     until: 'moved',
     primary: 'moves',

@@ -118,7 +118,7 @@ export class MatrixCluster {
       if (atMs !== null) return atMs;
       if (signal.aborted) {
         const status = JSON.stringify(await this.deployment.status(CLUSTER));
-        throw new Error(`redundancy was not back after ${timeoutMs / 1000} s: ${status}`);
+        throw new Error(`redundancy was not restored within ${timeoutMs / 1000} s: ${status}`);
       }
     }
   }
@@ -130,7 +130,8 @@ export class MatrixCluster {
 
   /** Polls over a single session, and fails if that session ends. */
   async #streamed(client: Client, before: string | null, signal: AbortSignal): Promise<number> {
-    if ((await incarnationOf(client)) === before) throw new Error('still as before');
+    if ((await incarnationOf(client)) === before)
+      throw new Error('the primary has not restarted or changed yet');
     const { rows } = await client.query<{ lsn: string }>('select pg_current_wal_flush_lsn() lsn');
     const question = `select from pg_stat_replication
       where state = 'streaming' and replay_lsn >= $1 and application_name like 'pg_'`;
@@ -214,7 +215,7 @@ async function limitVolumes({ lab }: Deployment, sizeMb: number): Promise<void> 
     limit data ${smallVolume} ${sizeMb}
     limit archive ${smallArchive} ${smallArchiveMb}`;
   const { code, stderr } = await lab.exec('n1', ['sh', '-ec', script]);
-  if (code !== 0) throw new Error(`no small volumes on n1: ${stderr}`);
+  if (code !== 0) throw new Error(`could not create the small volumes on n1: ${stderr}`);
 }
 
 /** Unmounts the small volumes, if they exist. */

@@ -37,21 +37,28 @@ const usual: readonly Shape[] = [
 ];
 
 const program = new Command('test:matrix')
-  .option('--cells <names>', `of: ${CELLS.map(({ name }) => name).join(', ')}`)
-  .option('--repeat <count>', 'of each cell', Number, 1)
-  .option('--random <count>', 'so many cells by chance, one after the other', Number)
-  .option('--seed <number>', 'of that chance', Number, 1)
+  .option(
+    '--cells <names>',
+    `comma-separated cells to run: ${CELLS.map(({ name }) => name).join(', ')}`,
+  )
+  .option('--repeat <count>', 'repetitions of each cell', Number, 1)
+  .option('--random <count>', 'run this many randomly chosen cells', Number)
+  .option('--seed <number>', 'seed for --random', Number, 1)
   .addOption(new Option('--servers <count>').choices(['2', '3']))
   .addOption(new Option('--sync <durability>').choices(['none', 'preferred', 'required']))
-  .option('--rest <seconds>', 'before each fault', Number, 6)
-  .option('--lab <name>', 'its lab', 'matrix')
+  .option('--rest <seconds>', 'pause before each fault', Number, 6)
+  .option('--lab <name>', 'name of the lab', 'matrix')
   .addOption(
     new Option('--image <how>', 'the product image')
       .choices(['build', 'existing'])
       .default('build'),
   )
-  .option('--logs <folder>', 'for what went wrong', join(repository, '.build/matrix'))
-  .option('--all-logs', 'also for what went well')
+  .option(
+    '--logs <folder>',
+    'directory for the logs of failed repetitions',
+    join(repository, '.build/matrix'),
+  )
+  .option('--all-logs', 'also save the logs of successful repetitions')
   .option('--keep', 'leave the lab up');
 
 async function main(options: Options): Promise<void> {

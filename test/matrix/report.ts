@@ -12,11 +12,11 @@ export function line(result: Result): string {
     `${cell.name} ${repetition} (${shapeName(shape)})`,
     `${from} → ${to}`,
     `gap ${seconds(gapMs)}`,
-    ...(healingGapMs === null ? [] : [`at the healing ${seconds(healingGapMs)}`]),
+    ...(healingGapMs === null ? [] : [`gap during repair ${seconds(healingGapMs)}`]),
     `back after ${backMs === null ? '–' : seconds(backMs)}${held}`,
     `${judgement.acknowledged} writes, ${judgement.lost} lost`,
     `${judgement.lateWrites} late`,
-    wrong.length === 0 ? 'ok' : `WRONG: ${wrong.join('; ')}`,
+    wrong.length === 0 ? 'ok' : `FAILED: ${wrong.join('; ')}`,
   ].join(', ');
 }
 

@@ -22,7 +22,7 @@ describe('pgswarm apply --watch', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgswarm-watch-'));
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('applies what is saved, shows mistakes, and goes on until Ctrl-C', async () => {
+  it('applies each saved version, prints errors, and continues until Ctrl-C', async () => {
     const path = join(folder, 'orders.yaml');
     const swarm = await world(null);
     const output = recordingOutput();
@@ -42,6 +42,6 @@ describe('pgswarm apply --watch', () => {
     expect(await run(ports, { file: [path], watch: true })).to.equal(0);
     // Each version is applied once it has been unchanged between two polls.
     expect(generations).to.deep.equal([undefined, undefined, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2]);
-    expect(output.text()).to.match(/orders created.*there is no server "pg9".*orders changed/s);
+    expect(output.text()).to.match(/orders created.*unknown server "pg9".*orders changed/s);
   });
 });

@@ -60,7 +60,7 @@ describe('pgswarm apply with several files', () => {
     });
   }
 
-  it('says so when the file is older than what is in force', async () => {
+  it('warns when the file is older than the current spec', async () => {
     const swarm = await world(null);
     const apply = async (path: string): Promise<string> => {
       const output = recordingOutput();
@@ -74,19 +74,19 @@ describe('pgswarm apply with several files', () => {
     const appliedMs = Date.parse(inForce!.value.appliedAt);
     utimesSync(mine, new Date(appliedMs - 60_000), new Date(appliedMs - 60_000));
     const unwrapped = (await apply(mine)).replaceAll(/\s+/g, ' ');
-    expect(unwrapped).to.match(/mind: .*mine\.yaml is older than what is in force/);
+    expect(unwrapped).to.match(/warning: .*mine\.yaml is older than the current spec/);
     utimesSync(hers, new Date(appliedMs + 60_000), new Date(appliedMs + 60_000));
     expect(await apply(hers)).not.to.include('older');
   });
 
-  it('applies none when one of them has a mistake', async () => {
+  it('applies no file if any file is invalid', async () => {
     const { code, said, applied } = await type('apply', '-f', a, '-f', faulty);
     expect(code).to.equal(1);
     expect(applied).to.deep.equal([]);
-    expect(said).to.match(/c\.yaml:[^]*spec\.primary[^]*Nothing has been applied/);
+    expect(said).to.match(/c\.yaml:[^]*spec\.primary[^]*No files were applied/);
   });
 
-  it('plans both, each as a document of its own for programs', async () => {
+  it('prints each plan as a separate YAML document', async () => {
     const { code, said } = await type('plan', a, b, '-o', 'yaml');
     expect(code, said).to.equal(0);
     // The captured output ends with a note about the unreachable operator, which is not YAML.
@@ -95,30 +95,30 @@ describe('pgswarm apply with several files', () => {
     expect(plans.map(({ cluster }) => cluster)).to.deep.equal(['shop', 'stock']);
   });
 
-  it('replaces only the generation that is meant', async () => {
+  it('applies only if the generation matches --if-generation', async () => {
     const swarm = await world(null);
     const apply = async (path: string, generation: string, ...more: readonly string[]) => {
       const output = recordingOutput();
       const argv = ['apply', path, '--if-generation', generation, ...more];
       return { code: await runCli(argv, portsOf(swarm, output)), said: output.text() };
     };
-    expect((await apply(a, '1')).said).to.match(/not at generation 1: there is no such cluster/);
+    expect((await apply(a, '1')).said).to.match(/not at generation 1: the cluster does not exist/);
     expect((await apply(a, '0')).code).to.equal(0);
     const moved = file('moved.yaml', text('shop', 201).replace('5401', '5499'));
     expect((await apply(moved, '0', '--dry-run')).code).to.equal(1);
     const late = await apply(moved, '0');
     expect(late.code).to.equal(1);
-    expect(late.said).to.match(/not at generation 0: generation 1 is in force.*pgswarm plan/);
+    expect(late.said).to.match(/not at generation 0: the current generation is 1.*pgswarm plan/);
     expect((await apply(moved, '1')).said).to.match(/shop changed \(generation 2\)/);
   });
 
-  it('wants a file', async () => {
+  it('requires a file', async () => {
     const { code, said } = await type('apply');
     expect(code).to.equal(2);
-    expect(said).to.match(/name a file: pgswarm apply -f orders\.yaml/);
+    expect(said).to.match(/no cluster file specified.*pgswarm apply -f orders\.yaml/);
   });
 
-  it('understands other programs’ words, and durations', async () => {
+  it('accepts command aliases and durations with units', async () => {
     expect((await type('list')).code).to.equal(0);
     expect((await type('get', 'nothing')).said).to.equal((await type('status', 'nothing')).said);
     expect([seconds('300'), seconds('5m'), seconds('1500ms')]).to.deep.equal([300, 300, 2]);

@@ -19,12 +19,12 @@ describe('pgswarm connect --with-password', () => {
     return output.text();
   }
 
-  it('prints the password that pgswarm has given the owner', async () => {
+  it("prints the owner's generated password", async () => {
     expect(await connect(false)).to.include(`app:${PASSWORD}@`);
     expect(await connect(undefined), 'an earlier operator').to.include(`app:${PASSWORD}@`);
   });
 
-  it('prints no password that does not open the database', async () => {
+  it('fails if the password was changed outside pgswarm', async () => {
     expect((await failureOf(connect(true))).message).to.match(/does not know the password of/);
   });
 });
@@ -45,7 +45,7 @@ describe('pgswarm connect --secret', () => {
     return [secrets, output.text()];
   };
 
-  it('keeps the whole URI where services find it, and prints the rest of the stack file', async () => {
+  it('stores the URI in a secret and prints the stack file entries', async () => {
     const [secrets, text] = await keep('rw');
     expect([...secrets]).to.deep.equal([['orders-web', 'postgresql://web:p%2Fw@orders:5432/shop']]);
     expect(text).not.to.include('p%2Fw');
@@ -57,17 +57,17 @@ describe('pgswarm connect --secret', () => {
     });
   });
 
-  it('says which address is missing', async () => {
+  it('names the missing endpoint field', async () => {
     expect((await failureOf(keep('ro'))).message).to.include('spec.endpoint.readOnlyPort');
   });
 });
 
-describe('a connection as each client wants it', () => {
+describe('connection settings', () => {
   const parts = { owner: 'app', password: 'secret', database: 'app', role: 'rw' } as const;
   const servers = { ...parts, hosts: ['10.0.0.1:5432', '10.0.0.2:5433'], isOneAddress: false };
   const endpoint = { ...parts, hosts: ['10.0.0.1:6432'], isOneAddress: true };
 
-  it('names all servers, and asks for the primary', () => {
+  it('list all servers and target the primary', () => {
     expect(FORMS.env(servers).split('\n')).to.deep.equal([
       'PGHOST=10.0.0.1,10.0.0.2',
       'PGPORT=5432,5433',
@@ -86,7 +86,7 @@ describe('a connection as each client wants it', () => {
     expect(FORMS.django(servers)).to.include("'HOST': '10.0.0.1,10.0.0.2',");
   });
 
-  it('is plain for an endpoint', () => {
+  it('omit server selection options for an endpoint', () => {
     expect(FORMS.uri(endpoint)).to.equal('postgresql://app:secret@10.0.0.1:6432/app');
     expect(FORMS.env({ ...endpoint, password: null })).to.equal(
       'PGHOST=10.0.0.1\nPGPORT=6432\nPGDATABASE=app\nPGUSER=app',
@@ -96,7 +96,7 @@ describe('a connection as each client wants it', () => {
     );
   });
 
-  it('quotes names that are no words', () => {
+  it('quote names with special characters', () => {
     const odd = { ...endpoint, database: `it's; "mine"` };
     expect(FORMS.npgsql(odd)).to.include('Database="it\'s; ""mine""";');
     expect(FORMS.django(odd)).to.include(`'NAME': 'it\\'s; "mine"',`);

@@ -14,7 +14,7 @@ const IMAGES = {
   'pgswarm:new-pg18': ['PATH=/usr/lib/postgresql/18/bin:/bin'],
 };
 
-describe('an image with another PostgreSQL', () => {
+describe('PostgreSQL version check for images', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgswarm-version-'));
   after(() => rmSync(folder, { recursive: true }));
 
@@ -26,23 +26,25 @@ describe('an image with another PostgreSQL', () => {
     return { said: `${code}: ${output.text()}`, image: state?.value.image };
   }
 
-  it('is refused by upgrade', async () => {
+  it('rejects a mismatch in upgrade', async () => {
     const { said, image } = await pgswarm('upgrade orders --image pgswarm:new-pg18');
-    expect(said).to.match(/^1: .*it has PostgreSQL 18, and the cluster has 17 .*--postgres 17/);
+    expect(said).to.match(
+      /^1: .*contains PostgreSQL 18, but spec\.postgres\.version is 17.*--postgres 17/,
+    );
     expect(image).not.to.equal('pgswarm:new-pg18');
   });
 
   for (const image of ['pgswarm:new-pg17', 'registry.example.com/unknown-here:1']) {
-    it(`is not what ${image} is taken for`, async () => {
+    it(`accepts ${image}`, async () => {
       const after = await pgswarm(`upgrade orders --image ${image} --wait 1`);
       expect(after.image).to.equal(image);
     });
   }
 
-  it('is refused by apply', async () => {
+  it('rejects a mismatch in apply', async () => {
     const file = join(folder, 'pair.yaml');
     const pair = readFileSync('examples/pair.yaml', 'utf8');
     writeFileSync(file, pair.replace('\nspec:\n', '\nspec:\n  image: pgswarm:new-pg18\n'));
-    expect((await pgswarm(`apply -f ${file}`)).said).to.match(/^1: .*it has PostgreSQL 18/);
+    expect((await pgswarm(`apply -f ${file}`)).said).to.match(/^1: .*contains PostgreSQL 18/);
   });
 });

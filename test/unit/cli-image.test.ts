@@ -88,7 +88,7 @@ describe('pgswarm image', () => {
       return output.text();
     };
 
-    it('gives Docker all that the image needs, and no more', async () => {
+    it('sends only the required files as the build context', async () => {
       expect(await build({})).to.match(/step 1 of 2[^]*PostgreSQL 17/);
       expect(docker.images).to.have.property(BUILT);
       expect(Object.keys(docker.context)).to.have.members([
@@ -104,7 +104,7 @@ describe('pgswarm image', () => {
       expect(docker.context['dist/main.js']).to.equal('the program');
     });
 
-    it('puts pgswarm on another image, which is fetched first', async () => {
+    it('pulls a custom base image before building', async () => {
       docker.registry['postgis/postgis:16-3.4'] = image('gis', 'PG_MAJOR=16');
       expect(await build({ from: 'postgis/postgis:16-3.4' })).to.include('5 of 9 MB');
       expect(docker.images).to.have.property(`pgswarm:${version()}-pg16-postgis-3.4`);
@@ -112,7 +112,7 @@ describe('pgswarm image', () => {
       expect(docker.context['Dockerfile']).to.include('AS node');
     });
 
-    it('says which step has failed, and what it has said', async () => {
+    it('reports the failed build step with a hint', async () => {
       docker.says = [
         { stream: 'Step 2/2 : RUN apt-get update\n' },
         { stream: "E: Temporary failure resolving 'mirror.example.com'\n" },
@@ -120,18 +120,18 @@ describe('pgswarm image', () => {
       ];
       const error = await failureOf(build({ tag: 'registry.example.com/pgswarm:1' }));
       expect(error.message).to.match(
-        /step 2 of 2: RUN apt-get update ended with 100\. .*--network/,
+        /step 2 of 2: RUN apt-get update failed with exit code 100\. .*--network/,
       );
     });
   });
 
-  it('refuses what cannot be built, before it begins', async () => {
+  it('rejects invalid options before building', async () => {
     docker.images = { 'postgres:16': image('a', 'PG_MAJOR=16'), 'debian:13': image('b') };
     for (const [options, says] of [
-      ['--from postgres:16 --postgres 17', 'has PostgreSQL 16, and not 17'],
-      ['--from debian:13', 'does not say which PostgreSQL it has'],
+      ['--from postgres:16 --postgres 17', 'contains PostgreSQL 16, not 17'],
+      ['--from debian:13', 'Could not detect the PostgreSQL version'],
       ['--from nowhere/postgres', 'pull access denied'],
-      ['--postgres 12', 'does not work with PostgreSQL 12'],
+      ['--postgres 12', 'PostgreSQL 12 is not supported'],
       ['pgswarm:1', '--tag pgswarm:1'],
     ] as const) {
       expect(await pgswarm(`image build ${options}`))
@@ -156,32 +156,32 @@ describe('pgswarm image', () => {
     expect(docker.requests[1]!.auth).to.deep.equal({ serveraddress: '' });
   });
 
-  it('says why an image cannot be pushed', async () => {
+  it('explains why an image cannot be pushed', async () => {
     expect(await pgswarm('image push')).to.match(/^1: .*docker tag pgswarm:.* registry\.example/);
     const name = 'registry.example.com/pgswarm:1';
     expect(await pgswarm(`image push ${name}`)).to.include(`image build --tag ${name}`);
     docker.images = { [name]: image('a') };
     docker.says = [{ error: 'denied: requested access to the resource is denied' }];
     expect(await pgswarm(`image push ${name}`)).to.match(
-      /^1: [^]*has failed: denied: requested[^]* run `docker login` for it first/,
+      /^1: [^]*Could not push \S+: denied: requested[^]* Run `docker login` first/,
     );
   });
 
-  it('loads into every other node that lacks it', async () => {
+  it('loads the image on every node that lacks it', async () => {
     docker.images = { [BUILT]: image('new') };
     others['n2']!.images = { [BUILT]: image('new') };
     others['n3']!.images = { [BUILT]: image('old') };
     const text = await pgswarm('image load');
-    expect(text).to.match(/^0: /).and.include(`n2: has ${BUILT} already`);
-    expect(text).to.include(`n3: has got ${BUILT}`);
+    expect(text).to.match(/^0: /).and.include(`n2: already has ${BUILT}`);
+    expect(text).to.include(`n3: loaded ${BUILT}`);
     expect(others['n3']!.images).to.deep.equal(docker.images);
     expect(others['n2']!.requests).to.deep.equal([]);
   });
 
-  it('goes on when one node cannot be reached, and says what to do', async () => {
+  it('continues past an unreachable node and prints a hint', async () => {
     docker.images = { 'pgswarm:dev': image('new') };
     const text = await pgswarm('image load pgswarm:dev --to ada@gone,n3');
-    expect(text).to.match(/^1: /).and.include('n3: has got pgswarm:dev');
+    expect(text).to.match(/^1: /).and.include('n3: loaded pgswarm:dev');
     expect(text).to.include('docker save pgswarm:dev | ssh ada@gone docker load');
   });
 });

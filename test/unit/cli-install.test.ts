@@ -52,7 +52,7 @@ describe('pgswarm install and upgrade', () => {
 
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
 
-  it('makes the network, the root key and the service', async () => {
+  it('creates the network, the root key and the service', async () => {
     expect(await pgswarm('install --page')).to.match(/^0: .*\n[^]*web page +port 7780/);
     expect(calls()).to.deep.equal([
       ...['POST /networks/create', 'POST /secrets/create', 'POST /services/create'],
@@ -61,28 +61,28 @@ describe('pgswarm install and upgrade', () => {
     expect(secrets?.map((each) => each.SecretName)).to.deep.equal([ROOT_KEY]);
   });
 
-  it('leaves the root key to the operators where others could read it on its way', async () => {
+  it('lets the operators create the root key if the Docker connection is insecure', async () => {
     expect(await pgswarm('install --wait 20', false)).to.include(
-      'the leading one makes the root key',
+      'waiting for the operators to create the root key',
     );
     expect(calls()).to.deep.equal(['POST /networks/create', 'POST /services/create']);
   });
 
-  it('changes nothing when it is repeated', async () => {
+  it('is idempotent', async () => {
     await pgswarm('install --page 8080 --log-level debug');
     docker.requests.length = 0;
-    expect(await pgswarm('install')).to.match(/^0: .*nothing is changed[^]*port 8080[^]*debug/);
+    expect(await pgswarm('install')).to.match(/^0: .*No changes were made[^]*port 8080[^]*debug/);
     expect(calls()).to.deep.equal([]);
   });
 
-  it('works it out anew when somebody else is faster', async () => {
+  it('retries after a concurrent service update', async () => {
     await pgswarm('install');
     docker.rivals = 2;
     expect(await pgswarm('install --page')).to.include('web page   off → port 7780');
     expect(calls().filter((call) => call.endsWith('/update'))).to.have.length(3);
   });
 
-  it('upgrades to the version of this program, with what the registry has', async () => {
+  it('upgrades to the CLI version and pins the registry digest', async () => {
     docker.digests = {
       [`${REGISTRY}:0.0.1`]: 'sha256:1',
       [`${REGISTRY}:${version()}`]: 'sha256:2',
@@ -92,19 +92,21 @@ describe('pgswarm install and upgrade', () => {
     expect(text).to.match(/^0: /).and.include(`from ${REGISTRY}:0.0.1 to ${REGISTRY}:${version()}`);
     expect(imageOf(docker.spec)).to.equal(`${REGISTRY}:${version()}@sha256:2`);
     expect(docker.spec!.EndpointSpec?.Ports).to.have.length(1);
-    expect(await pgswarm('upgrade')).to.include('nothing is changed');
+    expect(await pgswarm('upgrade')).to.include('No changes were made');
   });
 
-  it('takes the image that was built, and says how to build it where there is none', async () => {
+  it('defaults to the locally built image and explains how to build it', async () => {
     await pgswarm('install');
     expect(imageOf(docker.spec)).to.equal(`pgswarm:${version()}-pg17`);
     docker.spec = null;
     docker.images = {};
-    expect(await pgswarm('install')).to.match(/^1: .*no image pgswarm:.*pgswarm image build/);
+    expect(await pgswarm('install')).to.match(
+      /^1: .*Image pgswarm:\S+ was not found.*pgswarm image build/,
+    );
     expect(docker.spec).to.equal(null);
   });
 
-  it('upgrades to the built image of its own version, when there is one', async () => {
+  it('upgrades to the local image of the CLI version if it exists', async () => {
     await pgswarm('install --image pgswarm:0.0.1-pg16');
     expect(await pgswarm('upgrade')).to.match(/^1: .*pgswarm image build/);
     docker.images = { [builtImage(version(), 16)]: 'new' };
@@ -112,16 +114,16 @@ describe('pgswarm install and upgrade', () => {
     expect(imageOf(docker.spec)).to.equal(`pgswarm:${version()}-pg16`);
   });
 
-  it('upgrades to an image that was loaded anew under the same name', async () => {
+  it('upgrades to an image that was reloaded under the same name', async () => {
     await pgswarm('install --image pgswarm:dev');
     docker.images = { 'pgswarm:dev': 'running' };
-    expect(await pgswarm('upgrade')).to.include('nothing is changed');
+    expect(await pgswarm('upgrade')).to.include('No changes were made');
     docker.images = { 'pgswarm:dev': 'new' };
-    expect(await pgswarm('upgrade')).to.match(/^0: .*restarted with pgswarm:dev/);
+    expect(await pgswarm('upgrade')).to.match(/^0: .*Restarting the operators with pgswarm:dev/);
     expect(docker.spec!.TaskTemplate.ForceUpdate).to.equal(1);
   });
 
-  it('says what Swarm says when it has gone back, and what to do', async () => {
+  it('reports the cause of a rollback with a hint', async () => {
     await pgswarm('install');
     const error = 'No such image: pgswarm:9';
     docker.fate = (spec) =>
@@ -129,18 +131,18 @@ describe('pgswarm install and upgrade', () => {
         ? { tasks: [{ node: 'n2', state: 'rejected', error }], update: 'rollback_completed' }
         : { tasks: [{ node: 'n2', state: 'running' }] };
     const text = await pgswarm('upgrade --image pgswarm:9');
-    expect(text).to.match(/^1: /).and.include(`gone back to those from before (n2: ${error})`);
+    expect(text).to.match(/^1: /).and.include(`(n2: ${error}). Swarm rolled back the update`);
     expect(text).to.include('pgswarm image load pgswarm:9');
   });
 
-  it('does not wait for ever for what cannot start', async () => {
+  it('fails if an operator cannot start', async () => {
     const error = 'no suitable node (host-mode port already in use on 1 node)';
     docker.fate = () => ({ tasks: [{ node: 'n3', state: 'pending', error }] });
     const text = await pgswarm('install --page');
     expect(text).to.match(/^1: /).and.include(`n3: ${error}`).and.include('Choose a port');
   });
 
-  it('waits where each node in turn has to let go of the port first', async () => {
+  it('waits for each node to release the port during a rolling update', async () => {
     await pgswarm('install --page');
     const error = 'host-mode port already in use on 1 node';
     const nodes = ['n1', 'n2', 'n3'];
@@ -155,15 +157,17 @@ describe('pgswarm install and upgrade', () => {
         ),
       };
     };
-    expect(await pgswarm('install --log-level debug')).to.match(/^0: /);
+    const text = await pgswarm('install --log-level debug');
+    expect(text).to.match(/^0: /).and.include('n2: waiting for a port to be released');
+    expect(text).not.to.include(error);
     expect(asked).to.be.greaterThan(84);
   });
 
-  it('refuses to upgrade what is not there', async () => {
-    expect(await pgswarm('upgrade')).to.match(/^1: .*First: pgswarm install/);
+  it('refuses to upgrade if pgswarm is not installed', async () => {
+    expect(await pgswarm('upgrade')).to.match(/^1: .*Run: pgswarm install/);
   });
 
-  it('says what is wrong with a choice, and changes nothing', async () => {
+  it('rejects invalid options without making changes', async () => {
     expect(await pgswarm('install --git-webhook')).to.match(/^1: .*pgswarm-git-webhook/);
     expect(await pgswarm('install --page 99999')).to.match(/^2: /);
     expect(calls()).to.deep.equal([]);
@@ -205,7 +209,7 @@ describe('pgswarm install and upgrade', () => {
       auths: { [host]: { auth: Buffer.from(text).toString('base64') } },
     });
 
-    it('keeps the logins that operators and servers need, and no others', async () => {
+    it('stores only the logins that operators and servers need', async () => {
       logIn({ 'registry.example.com': 'ada:1', 'ghcr.io': 'ada:2', 'other.example.com': 'ada:3' });
       const text = await pgswarm(`install --image ${REGISTRY}:1`);
       expect(text)
@@ -216,16 +220,16 @@ describe('pgswarm install and upgrade', () => {
         'pgswarm.registry.ghcr.io': login('ghcr.io', 'ada:2'),
       });
       docker.requests.length = 0;
-      expect(await pgswarm('install')).to.include('nothing is changed');
+      expect(await pgswarm('install')).to.include('No changes were made');
       expect(calls()).to.deep.equal([]);
     });
 
-    it('replaces a login that has changed, and leaves those that only others have', async () => {
+    it('replaces a changed login and keeps those added by other users', async () => {
       logIn({ 'registry.example.com': 'ada:1', 'ghcr.io': 'ada:2' });
       await pgswarm(`install --image ${REGISTRY}:1`);
       const first = Object.keys(docker.secrets);
       logIn({ 'registry.example.com': 'bob:4' });
-      expect(await pgswarm('install')).to.match(/^0: .*restarted/);
+      expect(await pgswarm('install')).to.match(/^0: .*Restarting/);
       expect(mounted()).to.deep.equal({
         'pgswarm.registry.registry.example.com': login('registry.example.com', 'bob:4'),
         'pgswarm.registry.ghcr.io': login('ghcr.io', 'ada:2'),
@@ -236,7 +240,7 @@ describe('pgswarm install and upgrade', () => {
       expect(Object.keys(docker.secrets)).to.have.length(3).and.to.include(ROOT_KEY);
     });
 
-    it('takes a login away with the last image of its registry', async () => {
+    it('removes a login when no image uses its registry', async () => {
       logIn({ 'ghcr.io': 'ada:2' });
       await pgswarm('install');
       docker.serverImages = [];

@@ -20,8 +20,8 @@ const run = async (line: string): Promise<string> => {
 };
 const longest = (text: string): number => Math.max(...text.split('\n').map(({ length }) => length));
 
-describe('what is printed', () => {
-  it('keeps its colours and line breaks, and nothing else that steers a terminal', () => {
+describe('CLI output', () => {
+  it('escapes control characters except colours, tabs and line breaks', () => {
     const said =
       '\u001b[31mred\u001b[39m\n\ttab \u001b]0;title\u0007 \u001b[2J back\rhere \u009b1m';
     expect(harmless(said)).to.equal(
@@ -31,12 +31,12 @@ describe('what is printed', () => {
 
   afterEach(() => fitTo(Infinity));
 
-  it('folds the widest column', () => {
+  it('wraps the widest column', () => {
     fitTo(50);
     expect(longest(table(HEAD, ROWS, 1))).to.be.at.most(50);
   });
 
-  it('makes each row a paragraph where nothing else fits', () => {
+  it('prints each row as a paragraph if the table does not fit', () => {
     fitTo(40);
     expect(table(HEAD, ROWS)).to.equal(
       [
@@ -51,12 +51,12 @@ describe('what is printed', () => {
     );
   });
 
-  it('keeps tables whole where no terminal is: another program reads', () => {
+  it('does not wrap tables when output is redirected', () => {
     const wide = table(HEAD, [['pg1', 'x'.repeat(200), 'y']]);
     expect(wide.split('\n')).to.have.length(2);
   });
 
-  it('folds sentences at 80, and at a narrower terminal’s width', () => {
+  it('wraps text at 80 columns, or at the terminal width if smaller', () => {
     const sentence = 'word '.repeat(60).trim();
     fitTo(200);
     expect(longest(fold(sentence, 2))).to.be.within(76, 80);
@@ -74,15 +74,15 @@ describe('what is printed', () => {
   }
 
   for (const line of ['status orders', 'why orders', 'backups orders', 'events orders']) {
-    it(`pgswarm ${line} says the same in JSON and YAML`, async () => {
-      const notes = /^Only what .*\n/gm;
+    it(`pgswarm ${line} prints the same data in JSON and YAML`, async () => {
+      const notes = /^Showing only recent events .*\n/gm;
       const json: unknown = JSON.parse((await run(`${line} -o json`)).replace(notes, ''));
       const yaml: unknown = load((await run(`${line} -o yaml`)).replace(notes, ''));
       expect(yaml).to.deep.equal(json);
     });
   }
 
-  it('has colour on a terminal only, and not where NO_COLOR forbids it', () => {
+  it('uses colour only on a terminal and respects NO_COLOR', () => {
     const { stdout } = process;
     const before = stdout.isTTY;
     try {

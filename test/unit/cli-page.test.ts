@@ -6,16 +6,16 @@ import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 
 describe('pgswarm page', () => {
-  it('prints a link whose token stays in the browser', async () => {
+  it('prints a link with the token in the URL fragment', async () => {
     const output = recordingOutput();
     const ports = portsOf(await world(running(spec())), output);
     expect(await runCli(['page'], ports)).to.equal(0);
     const [link, note] = output.text().split('\n');
     expect(link).to.equal('http://192.0.2.1:7780/#token=0123456789abcdef0123456789abcdef');
-    expect(note).to.include('change nothing');
+    expect(note).to.include('read-only access');
   });
 
-  it('says how to have it when it is off', async () => {
+  it("prints the operator's error if the page is disabled", async () => {
     const output = recordingOutput();
     const ports = portsOf(await world(running(spec())), output);
     const access = ports.connect();

@@ -5,8 +5,8 @@ import { renderCliReference } from '../../src/cli/reference';
 
 const FILE = join(__dirname, '../../docs/reference/cli.md');
 
-describe('reference of the command line', () => {
-  it('is fresh: npm run generate', () => {
+describe('command-line reference', () => {
+  it('is up to date (run npm run generate)', () => {
     expect(renderCliReference()).to.equal(readFileSync(FILE, 'utf8'));
   });
 });

@@ -18,14 +18,14 @@ const change = (path: string, from: string | null, to: string | null): SpecChang
 });
 
 const rows: readonly Row[] = [
-  { name: 'nothing in the same spec', after: {}, expected: [] },
+  { name: 'no changes for identical specs', after: {}, expected: [] },
   {
-    name: 'another primary',
+    name: 'a different primary',
     after: { primary: 'pg2' },
     expected: [change('spec.primary', 'pg1', 'pg2')],
   },
   {
-    name: 'a server that came and one that went, by their names',
+    name: 'added and removed servers by name',
     after: {
       servers: [
         { name: 'pg1', node: { hostname: 'n1' }, port: 5432 },
@@ -40,7 +40,7 @@ const rows: readonly Row[] = [
     ],
   },
   {
-    name: 'sizes and durations as the user writes them',
+    name: 'sizes and durations with units',
     after: { switchover: { lagBytesMax: 1024 ** 2, timeoutMs: 2_500 } },
     expected: [
       change('spec.switchover.maxLag', '16MB', '1MB'),
@@ -48,7 +48,7 @@ const rows: readonly Row[] = [
     ],
   },
   {
-    name: 'what the containers may take, and the network’s options',
+    name: 'container resources and network options',
     after: {
       network: { subnet: '10.0.200.0/24', mtu: 1420 },
       resources: {
@@ -71,12 +71,12 @@ const rows: readonly Row[] = [
     name: 'a parameter and the image',
     after: { image: 'pgswarm:2', postgres: { ...BASE.postgres, parameters: { work_mem: '8MB' } } },
     expected: [
-      change('spec.image', 'the operator’s own', 'pgswarm:2'),
+      change('spec.image', "the operator's image", 'pgswarm:2'),
       { ...change('spec.postgres.parameters.work_mem', null, '8MB'), effect: 'reload' },
     ],
   },
   {
-    name: 'who may take over, and when',
+    name: 'failover settings',
     after: {
       failover: {
         ...BASE.failover,
@@ -106,9 +106,9 @@ const rows: readonly Row[] = [
   },
 ];
 
-describe('what changes in a spec', () => {
+describe('spec diff', () => {
   for (const { name, after, expected } of rows) {
-    it(`is ${name}`, () => {
+    it(`shows ${name}`, () => {
       expect(specChanges(BASE, { ...BASE, ...after })).to.deep.equal(expected);
     });
   }
@@ -121,7 +121,7 @@ describe('what changes in a spec', () => {
     postgres: { ...BASE.postgres, parameters: { jit: 'off' }, hba: ['local all all trust'] },
   });
   for (const { path, changed } of oneFieldChanged(full)) {
-    it(`is noticed in ${path}`, () => {
+    it(`detects a change in ${path}`, () => {
       expect(specChanges(full, changed as Spec)).to.have.length.above(0);
     });
   }

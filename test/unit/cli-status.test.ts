@@ -190,10 +190,11 @@ SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
 pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
-last change: switchover pg2 → pg1, 4 min ago, write gap 87 ms, nothing lost`,
+last change: switchover pg2 → pg1, 4 min ago, write downtime 87 ms, no data
+  lost`,
   },
   {
-    name: 'a refused switchover, and a long state in lines of 80 characters',
+    name: 'a blocked switchover and a long state wrapped at 80 columns',
     text: () => statusText({ status: REFUSED, silence: null }, NOW, plain),
     expected: `orders  Degraded  primary pg1 (declared pg2) · term 3 · timeline 3 ·
   generation 4
@@ -203,22 +204,23 @@ pg1     primary  n1    running                       3   -        192.0.2.1:5432
 pg2     standby  n2    cloning from pg1, 120 of 300  3   80.0 MB  192.0.2.2:5432
                        MB (attempt 2)
 
-not PrimaryAsDeclared: TargetLagging, since 12 s
+Warning: switchover is blocked (for 12 s)
   pg1 stays primary, pg2 is declared: pg2 is 83886080 bytes behind, more than
-  switchover.maxLag allows`,
+  switchover.maxLag allows
+  Runbook: docs/runbooks/PrimaryAsDeclared.md (TargetLagging)`,
   },
   {
-    name: 'archives that have nearly everything',
+    name: 'archives that are up to date',
     text: () => archivesLine(0, 1200, 0),
-    expected: 'archives: each is less than 5s behind',
+    expected: 'archives: all are less than 5s behind',
   },
   {
-    name: 'archives of which some are behind',
+    name: 'lagging archives',
     text: () => archivesLine(240_400, 1200, 7000),
     expected: 'archives: pg1 is 4m behind, pg3 is 7s behind',
   },
   {
-    name: 'an operator that does not answer',
+    name: 'an unreachable operator',
     text: () =>
       statusText(
         { status: { ...READY, lastChange: null }, silence: 'No operator runs.' },
@@ -234,7 +236,7 @@ pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 No operator runs.`,
   },
   {
-    name: 'a failover, what a person has asked for, and the ledger of losses',
+    name: 'a failover, a pending promotion and the data loss history',
     text: () => statusText({ status: AFTER_FAILOVER, silence: null }, NOW, plain),
     expected: `orders  Failover  primary pg1 · term 3 · timeline 3 · generation 4
 
@@ -242,19 +244,22 @@ SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
 pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
-asked for: pg2 as primary, whatever is lost, by ada, 10 s ago
+pending promotion: pg2 (data loss accepted), requested by ada 10 s ago
 synchronous: every acknowledged commit is on 1 of pg2, pg3; changing to pg2
 
-last change: failover pg2 → pg1, 4 min ago, write gap 5120 ms, loss unknown
-  (at least 4.1 kB)
-loss unknown in term 2, 4 min ago: not verified by pg1
-lost in term 3, 4 min ago: 12 transactions, 4.1 kB (0/5A2C1B0..0/5A2D210),
-  kept in diverged/3-0-5A2C1B0 on pg1
-loss unknown in term 4, 4 min ago: at least 3.9 kB, not verified by pg1
-and 1 earlier: pgswarm status orders -o json`,
+last change: failover pg2 → pg1, 4 min ago, write downtime 5120 ms, data loss
+  unknown (at least 4.1 kB)
+possible data loss in term 2, 4 min ago: not yet measured on pg1
+data lost in term 3, 4 min ago: 12 transactions, 4.1 kB
+  (0/5A2C1B0..0/5A2D210); the discarded WAL is saved in diverged/3-0-5A2C1B0 on
+  pg1
+possible data loss in term 4, 4 min ago: at least 3.9 kB, not yet measured on
+  pg1
+1 more not shown; see pgswarm status orders -o json
+Runbook: docs/runbooks/DataLost.md`,
   },
   {
-    name: 'a pause, and a cluster in which nothing is guaranteed now',
+    name: 'a paused cluster without a synchronous guarantee',
     text: () =>
       statusText(
         {
@@ -278,26 +283,27 @@ SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
 pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
-paused by ada, 3 min ago; end it: pgswarm resume orders
-synchronous: no commit is sure to be on a standby now
+paused by ada 3 min ago; resume with: pgswarm resume orders
+synchronous: commits are not currently guaranteed to be on a standby
 
-lost in term 1, 4 min ago: 1 transaction, 4.1 kB (0/5A2C1B0..0/5A2D210), kept
-  in diverged/3-0-5A2C1B0 on pg1`,
+data lost in term 1, 4 min ago: 1 transaction, 4.1 kB (0/5A2C1B0..0/5A2D210);
+  the discarded WAL is saved in diverged/3-0-5A2C1B0 on pg1
+Runbook: docs/runbooks/DataLost.md`,
   },
   {
-    name: 'how far back there is a way, by the better archive',
+    name: 'the best recovery window among the archives',
     text: () =>
       recoveryLine(
         { ...WINDOW, points: null, because: 'there is no base backup' },
         { ...WINDOW, because: 'nothing leads further', isDisturbed: true },
       ),
-    expected: 'recovery: to every point from 2 h ago (0/300) to 1 min ago (0/500), with gaps',
+    expected: 'point-in-time recovery: from 2 h ago (0/300) to 1 min ago (0/500), with gaps',
   },
   {
-    name: 'that there is no way back',
+    name: 'that recovery is unavailable',
     text: () => recoveryLine({ ...WINDOW, points: null, because: 'there is no base backup' }),
     expected:
-      'recovery: to no point in time, there is no base backup; see pgswarm backups\n  orders',
+      'point-in-time recovery: unavailable (there is no base backup); see pgswarm\n  backups orders',
   },
   {
     name: 'several clusters, one line each',
@@ -308,12 +314,12 @@ ledger   Degraded  pg1 (declared pg2)  1/2      3     4`,
   },
 ];
 
-describe('status for people', () => {
+describe('status text', () => {
   for (const { name, text, expected } of rows) {
     it(`shows ${name}`, () => expect(text()).to.equal(expected));
   }
 
-  it('says how far a subscription is, and that it stands still', () => {
+  it('shows the progress, lag and errors of a subscription', () => {
     const sales = {
       ...{ name: 'sales', database: 'app', tables: 2, copied: 1, copiedBytes: 125_829_120 },
       ...{ lagBytes: 0, errors: 0, problem: null },
@@ -323,16 +329,16 @@ describe('status for people', () => {
       return statusText({ status, silence: null }, NOW, plain);
     };
     expect(told({})).to.include(
-      'subscription sales: 0 B behind, 1 of 2 tables are copied, 120.0 MB of the next',
+      'subscription sales: 0 B behind, 1 of 2 tables copied (120.0 MB in progress)',
     );
     expect(told({ copied: 2, copiedBytes: 0, errors: 1 })).to.match(
       /subscription sales: 0 B behind, 1 error so far$/m,
     );
     expect(told({ copied: 2, copiedBytes: 0, lacksSince: NOW.toISOString() })).to.match(
-      /subscription sales: 0 B behind, may lack changes that were lost here$/m,
+      /subscription sales: 0 B behind, may be missing changes after data loss in this\s+cluster$/m,
     );
     expect(told({ problem: 'duplicate key', errors: 7 })).to.match(
-      /subscription sales: stands still, 7 errors so far$/m,
+      /subscription sales: stalled, 7 errors so far$/m,
     );
   });
 
@@ -341,7 +347,7 @@ describe('status for people', () => {
     expect(Math.max(...table.map((line) => line.length))).to.be.at.most(80);
   });
 
-  it('says of backups what they became other than was asked for, and what was not tried', () => {
+  it('notes omissions and partial verification of a backup', () => {
     const backup: BackupStatus = {
       ...({
         id: '20261121T050000Z',
@@ -364,7 +370,35 @@ describe('status for people', () => {
     expect(backupsText({ ...READY, backups: [whole] }, NOW)).not.to.contain(`${backup.id}:`);
   });
 
-  it('calls a cluster ready to be used though its archive fails, and not though a standby does', () => {
+  it('prints a multi-line verification error below the backup table', () => {
+    const at = NOW.toISOString();
+    const backup: BackupStatus = {
+      id: 'b1',
+      method: 'base',
+      parent: null,
+      wal: null,
+      bytes: 1000,
+      startedAt: at,
+      stoppedAt: at,
+      retention: null,
+      verifiedAt: at,
+      problem: 'on pg1: tar: Unexpected EOF\ntar: Error is not recoverable',
+      on: ['pg1'],
+      server: 'pg1',
+      format: 'tar',
+      compression: 'gzip',
+      because: 'requested by ada',
+    };
+    const [, row, ...notes] = backupsText({ ...READY, backups: [backup] }, NOW).split('\n');
+    expect(row).to.match(/^b1 .* failed$/);
+    expect(notes).to.deep.equal([
+      '',
+      '  b1 failed verification on pg1: tar: Unexpected EOF',
+      '  tar: Error is not recoverable',
+    ]);
+  });
+
+  it('treats a cluster as serving with a failed archive, but not with a failed standby', () => {
     const without = (type: 'WalArchived' | 'ServersReady'): Status => ({
       ...READY,
       phase: 'Degraded',
@@ -382,6 +416,7 @@ describe('status for people', () => {
     ['2026-01-01T06:30:00.000Z', '5 h'],
     ['2025-12-30T11:00:00.000Z', '2 d'],
   ] as const) {
-    it(`says ${expected} of ${since}`, () => expect(ago(since, NOW)).to.equal(expected));
+    it(`formats the age of ${since} as ${expected}`, () =>
+      expect(ago(since, NOW)).to.equal(expected));
   }
 });

@@ -14,11 +14,11 @@ function frame(stream: number, text: string): Buffer {
   return Buffer.concat([header, content]);
 }
 
-describe('frames of Docker', () => {
+describe('Docker stream frames', () => {
   const bytes = Buffer.concat([frame(1, 'hello '), frame(2, 'oh'), frame(1, ''), frame(1, 'you')]);
 
   for (let size = 1; size <= bytes.length; size += 1) {
-    it(`are put together from pieces of ${size} bytes`, () => {
+    it(`are reassembled from chunks of ${size} bytes`, () => {
       const said = { stdout: '', stderr: '' };
       const read = readFrames((stream, chunk) => (said[stream] += chunk.toString()));
       for (let at = 0; at < bytes.length; at += size) read(bytes.subarray(at, at + size));
@@ -28,7 +28,7 @@ describe('frames of Docker', () => {
 });
 
 describe('log lines', () => {
-  it('are found wherever the chunks end, inside of a character, too', () => {
+  it('are split correctly even if a chunk ends inside a character', () => {
     const found: string[] = [];
     const lines = splitLines((line) => found.push(line));
     for (const byte of Buffer.from('grün\nblau')) lines.push(Buffer.from([byte]));
@@ -38,19 +38,19 @@ describe('log lines', () => {
 
   for (const [name, line, expected] of [
     [
-      'ours, without what every line says',
+      'a pgswarm line without its constant fields',
       '{"level":"info","message":"started","timestamp":"T","cluster":"orders","server":"pg1","port":5432}',
       'T  started  port=5432',
     ],
-    ['another one as it is', 'PANIC: no space', 'PANIC: no space'],
-    ['JSON that is none of ours as it is', '{"a":1}', '{"a":1}'],
-    ['broken JSON as it is', '{"message":', '{"message":'],
+    ['plain text unchanged', 'PANIC: no space', 'PANIC: no space'],
+    ['unrelated JSON unchanged', '{"a":1}', '{"a":1}'],
+    ['invalid JSON unchanged', '{"message":', '{"message":'],
   ] as const) {
     it(`shows ${name}`, () => expect(readableLine(line, plain)).to.equal(expected));
   }
 });
 
-describe('the way to the operator', () => {
+describe('operator client', () => {
   let server: Server;
   let answer: { status: number; text: string } | 'hang up' = 'hang up';
 
@@ -65,26 +65,26 @@ describe('the way to the operator', () => {
   const ask = (): Promise<unknown> =>
     getJson(connect((server.address() as AddressInfo).port, '127.0.0.1'), '/v1/clusters');
 
-  it('carries the answer', async () => {
+  it('returns the parsed response', async () => {
     answer = { status: 200, text: '["orders"]' };
     expect(await ask()).to.deep.equal(['orders']);
   });
 
-  it('passes the operator’s own sentence on', async () => {
+  it("passes on the operator's error message", async () => {
     answer = { status: 404, text: '{"message":"there is no cluster x","code":"UnknownCluster"}' };
     const error = await failureOf(ask());
     expect(error).to.include({ code: 'UnknownCluster', message: 'there is no cluster x' });
   });
 
-  it('says that something else answers', async () => {
+  it('reports a response that is not JSON', async () => {
     answer = { status: 502, text: '<html>' };
-    expect((await failureOf(ask())).message).to.match(/status 502 and something that is not JSON/);
+    expect((await failureOf(ask())).message).to.match(/invalid JSON \(HTTP status 502\)/);
   });
 
-  it('says that nobody answers, and where to look', async () => {
+  it('reports a connection failure with a hint', async () => {
     answer = 'hang up';
     expect((await failureOf(ask())).message).to.match(
-      /does not answer \(socket hang up\).*docker service ps/,
+      /Could not reach the operator: socket hang up.*docker service ps/,
     );
   });
 });

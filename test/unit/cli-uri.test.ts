@@ -17,7 +17,7 @@ interface Row {
 
 const rows: readonly Row[] = [
   {
-    name: 'names every server and asks for the primary',
+    name: 'lists every server and targets the primary',
     parts: {},
     expected:
       'postgresql://app@192.0.2.1:5432,192.0.2.2:5433/app?target_session_attrs=read-write&connect_timeout=2',
@@ -29,7 +29,7 @@ const rows: readonly Row[] = [
       'postgresql://app@192.0.2.1:5432,192.0.2.2:5433/app?target_session_attrs=prefer-standby&connect_timeout=2',
   },
   {
-    name: 'encodes whatever has a meaning in a URI or in a shell',
+    name: 'encodes URI and shell metacharacters',
     parts: { hosts: ['h:1'], owner: 'a b', password: `p@:/?#[]%&='"!*()$`, database: 'ä/b' },
     expected:
       'postgresql://a%20b:p%40%3A%2F%3F%23%5B%5D%25%26%3D%27%22%21%2A%28%29%24@h:1/%C3%A4%2Fb?target_session_attrs=read-write&connect_timeout=2',

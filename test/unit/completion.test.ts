@@ -52,14 +52,14 @@ describe('completion', () => {
     });
   }
 
-  it('of nothing: every command, with what it is for', async () => {
+  it('offers every command with its summary for empty input', async () => {
     const found = await complete(program, [''], names);
     const lines = completionText(found).split('\n');
     expect(lines).to.include('status\tshow the state of a cluster');
     expect(lines.join()).not.to.contain('__complete');
   });
 
-  it('takes names from the store, and has none when there is no Swarm', async () => {
+  it('reads names from the store, and offers none if the Swarm is unreachable', async () => {
     const ask = async (line: string, isThere: boolean): Promise<string> => {
       const output = recordingOutput();
       const ports = portsOf(await world(running(spec())), output);
@@ -79,7 +79,7 @@ describe('completion', () => {
     expect(await ask('status ', false)).to.equal('');
   });
 
-  it('bash offers what it is told', () => {
+  it('passes the candidates to bash', () => {
     const bash = (answer: string, words: string): readonly string[] => {
       const script = [
         `pgswarm() { [[ "$1 $2" == "__complete --" ]] && printf '%b' '${answer}'; }`,

@@ -232,7 +232,7 @@ describe('conditions', () => {
     expect(summary(now, 'Ready')).to.equal('False WritesBlocked');
   });
 
-  it('neither degrade nor vouch for servers of earlier releases', () => {
+  it('report NotReported for servers of earlier releases without degrading the cluster', () => {
     const now = status(running({ tls: HEALTHY.record.spec.tls! }));
     expect(now.phase).to.equal('Ready');
     for (const type of [
@@ -253,7 +253,7 @@ describe('conditions', () => {
     });
   });
 
-  it('give waiting commands no reason to give up during creation or a switchover', () => {
+  it('do not abort waiting commands during creation or a switchover', () => {
     for (const start of [empty(), withSpec(HEALTHY, { primary: 'pg2' })]) {
       const { situation } = settle(start, (now) => {
         if (now.state !== null) expect(disputeOver(status(now))).to.equal(null);
@@ -312,7 +312,7 @@ describe('status text and metrics', () => {
 
   it('distinguish "no backup" from "unknown"', () => {
     expect(summary(status(running()), 'BackupRecent')).to.equal('True NotConfigured');
-    expect(text(running())).to.include('warning: No backup exists');
+    expect(text(running())).to.include('Warning: No backup exists');
     expect(text(withReport(running(), 'pg2', null))).to.include('No backup is known to exist');
   });
 

@@ -36,7 +36,7 @@ for (const { version } of RELEASES) {
       return `${code} ${output.text()}`;
     };
 
-    it('has the status that it had', () => {
+    it('keeps its recorded status', () => {
       const now = statusOf(viewOf(situation, situation.state!), decide(situation));
       // Releases before 0.3.0 gave the reason `AsDeclared` even if they had verified nothing.
       const conditions = now.conditions.map((each) => ({
@@ -46,7 +46,7 @@ for (const { version } of RELEASES) {
       const lost = takenAway(withoutWords(status), withoutWords({ ...now, conditions }), [
         'status',
       ]);
-      expect(sentences(lost, 'scripts compare it, tell it as before')).to.deep.equal([]);
+      expect(sentences(lost, 'scripts depend on this value; restore it')).to.deep.equal([]);
     });
 
     for (const line of [
@@ -60,7 +60,7 @@ for (const { version } of RELEASES) {
       'plan -f test/golden/specs/moved-primary.yaml',
       'connect orders',
     ]) {
-      it(`is understood by pgswarm ${line}`, async () => {
+      it(`works with pgswarm ${line}`, async () => {
         expect(await typed(line))
           .to.match(/^0 /)
           .and.not.match(/undefined|NaN/);

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { DockerExec } from '../../src/cli/operator/docker-exec';
 import { failureOf } from '../support/failure';
 
-describe('a program in the operator’s container', () => {
+describe('docker exec in the operator container', () => {
   let docker: Server;
   let hijacked: Socket;
 
@@ -24,7 +24,7 @@ describe('a program in the operator’s container', () => {
   after(() => docker.close());
 
   // A leaked connection kept `pgswarm status` from exiting while the operator was being replaced.
-  it('leaves no connection behind when its container has just ended', async () => {
+  it('closes the connection if the container has just exited', async () => {
     const { port } = docker.address() as AddressInfo;
     const address = `tcp://127.0.0.1:${port}`;
     const error = await failureOf(new DockerExec({ address, certificates: null }).tunnel(['true']));

@@ -53,7 +53,7 @@ describe('Docker over SSH', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('speaks through the ssh program, with all that is said both ways', async () => {
+  it('transfers large requests and responses through ssh', async () => {
     through(socket);
     const docker = new Docker({ address: 'ssh://ada@manager:2222', certificates: null });
     const sent = 'y'.repeat(300_000);
@@ -68,7 +68,7 @@ describe('Docker over SSH', () => {
     );
   });
 
-  it('carries programs in containers, whose connection is theirs alone', async () => {
+  it('supports the hijacked connections of docker exec', async () => {
     const docker = createServer(({ url = '' }, response) => {
       if (url.includes('/version')) response.end('{}');
       else if (url.includes('/containers/json')) response.end('[{"Id":"c"}]');
@@ -93,29 +93,33 @@ describe('Docker over SSH', () => {
   });
 
   const rows = [
-    ['Host key verification failed.', 'refused', /`ssh ada@manager`, compare the key/],
+    ['Host key verification failed.', 'refused', /`ssh ada@manager`, verify the host key/],
     ['ada@manager: Permission denied (publickey).', 'refused', /ssh-add -l/],
     ['bash: line 1: docker: command not found', 'refused', /Docker 18\.09/],
     [
       'permission denied while trying to connect to the Docker daemon socket',
       'refused',
-      /group `docker`/,
+      /`docker` group/,
     ],
-    ['ssh: connect to host manager port 22: Connection refused', 'transient', /Does `ssh ada@/],
+    [
+      'ssh: connect to host manager port 22: Connection refused',
+      'transient',
+      /Check that `ssh ada@/,
+    ],
   ] as const;
   for (const [words, kind, remedy] of rows) {
-    it(`says what to do about "${words}"`, async () => {
+    it(`gives a hint for "${words}"`, async () => {
       writeFileSync(log, '');
       failing(words);
       const docker = new Docker({ address: 'ssh://ada@manager', certificates: null });
       const error = await failureOf(docker.get('/info'));
-      expect(error.message).to.include(`ssh says: ${words}`).and.match(remedy);
+      expect(error.message).to.include(`over SSH: ${words}`).and.match(remedy);
       expect(error.kind).to.equal(kind);
       expect(readFileSync(log, 'utf8')).to.equal('asked\n');
     });
   }
 
-  it('says so when there is no ssh program', async () => {
+  it('reports a missing ssh program', async () => {
     process.env['PATH'] = join(folder, 'nowhere');
     const docker = new Docker({ address: 'ssh://manager', certificates: null });
     const error = await failureOf(docker.get('/info'));
@@ -123,12 +127,12 @@ describe('Docker over SSH', () => {
     expect(error.message).to.match(/Install the OpenSSH client/);
   });
 
-  it('reads addresses as the docker command does', () => {
+  it('parses addresses like the docker CLI', () => {
     const [plain, other] = ['ssh://manager', 'ssh://[fd00::1]/run/it’s/docker.sock'].map((each) =>
       sshArguments(each).slice(3),
     );
     expect(plain).to.deep.equal(['--', 'manager', 'docker', 'system', 'dial-stdio']);
     expect(other?.slice(0, 4)).to.deep.equal(['--', 'fd00::1', 'docker', '--host']);
-    expect(() => sshArguments('ssh://ada:secret@manager')).to.throw(/a password cannot be in it/);
+    expect(() => sshArguments('ssh://ada:secret@manager')).to.throw(/cannot contain a password/);
   });
 });

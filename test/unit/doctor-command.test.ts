@@ -117,25 +117,25 @@ describe('pgswarm doctor', () => {
   const without = (path: string): Answers => ({ ...SWARM, [path]: undefined });
   const free = { ...SWARM, '/containers/json': [] };
 
-  it('finds a Swarm well that is', async () => {
+  it('finds no problems in a healthy Swarm', async () => {
     const { code, text } = await ask({
       ...free,
       '/info': { ...(SWARM['/info'] as object), LoggingDriver: 'local' },
     });
-    expect(text).to.equal('All is well.');
+    expect(text).to.equal('No problems found.');
     expect(code).to.equal(0);
   });
 
-  it('names what is in the way, and fails', async () => {
+  it('reports a port conflict and fails', async () => {
     const { code, text } = await ask(SWARM);
     expect(text).to.match(
-      /^error: Server \w+ of \w+ wants port 5432 of n1, which the container old/,
+      /^error: Server \w+ of \w+ needs port 5432 on n1, which is also published by\s+the\s+container old/,
     );
-    expect(text).to.include('\n  → Give server');
+    expect(text).to.include('\n  → Set a different `port` for server');
     expect(code).to.equal(1);
   });
 
-  it('succeeds with a warning alone, and has it as JSON', async () => {
+  it('succeeds with only warnings and prints them as JSON', async () => {
     const nodes = [manager(1), manager(2), manager(3, 'drain')];
     const { code, text } = await ask({ ...free, '/nodes': nodes }, '-o', 'json');
     const findings = JSON.parse(text) as readonly DoctorFinding[];
@@ -143,14 +143,14 @@ describe('pgswarm doctor', () => {
     expect(code).to.equal(0);
   });
 
-  it('says that a worker is asked, and asks it for nothing more', async () => {
+  it('skips the Swarm queries on a worker node', async () => {
     const { code, text } = await ask({ '/info': INFO, '/containers/json': [] });
-    expect(text).to.match(/^error: n1 is a worker of its Swarm\./);
+    expect(text).to.match(/^error: n1 is a Swarm worker, not a manager\./);
     expect(text).not.to.include('not for you');
     expect(code).to.equal(1);
   });
 
-  it('goes on without an answer', async () => {
+  it('continues after a failed query', async () => {
     const { code, text } = await ask(without('/networks'), '-o', 'json');
     const findings = JSON.parse(text) as readonly DoctorFinding[];
     expect(findings.map((finding) => finding.code)).to.include.members([
@@ -158,18 +158,18 @@ describe('pgswarm doctor', () => {
       'NotAnswered',
     ]);
     const missing = findings.find((finding) => finding.code === 'NotAnswered');
-    expect(missing?.what).to.include('Not known: whether subnets overlap');
+    expect(missing?.what).to.include('these checks were skipped: subnet overlaps');
     expect(missing?.why).to.include('not for you');
     expect(code).to.equal(1);
   });
 
-  it('says that there is no Docker', async () => {
+  it('reports that Docker is unavailable', async () => {
     const { code, text } = await ask({});
-    expect(text).to.match(/^error: Docker cannot be asked/);
+    expect(text).to.match(/^error: Could not query Docker/);
     expect(code).to.equal(1);
   });
 
-  it('takes clocks for the same that the way between them may explain', () => {
+  it('ignores clock skew within the request latency', () => {
     expect(aheadBy(1500, 1000, 2000)).to.equal(0);
     expect(aheadBy(9000, 1000, 2000)).to.equal(7000);
     expect(aheadBy(400, 1000, 2000)).to.equal(-600);

@@ -129,15 +129,15 @@ const only = (rows: readonly Row[]): void => {
 };
 
 describe('doctor', () => {
-  it('has nothing to say of a Swarm that lacks nothing', () => {
+  it('has no findings for a healthy Swarm', () => {
     expect(diagnose(examined({}))).to.deep.equal([]);
     expect(diagnose(examined({ clusters: [mine] }))).to.deep.equal([]);
   });
 
-  describe('this Docker', () => {
+  describe('the connected Docker daemon', () => {
     only([
       {
-        that: 'is in no Swarm',
+        that: 'is not in a Swarm',
         seen: { engine: { ...engine, swarmState: 'inactive', isManager: false } },
         says: ['error: n1 is not in a Swarm.'],
         remedy: 'docker swarm init',
@@ -145,7 +145,7 @@ describe('doctor', () => {
       {
         that: 'is a worker',
         seen: { engine: { ...engine, isManager: false } },
-        says: ['error: n1 is a worker of its Swarm.'],
+        says: ['error: n1 is a Swarm worker, not a manager.'],
         remedy: '192.0.2.1:2377 and 192.0.2.2:2377',
       },
       {
@@ -157,13 +157,13 @@ describe('doctor', () => {
       {
         that: 'has no Raft leader',
         seen: { engine: { ...engine, swarmError: 'The swarm does not have a leader.' } },
-        says: ['error: n1 cannot read the store of the Swarm: The swarm does not have a leader.'],
+        says: ['error: Could not read the Swarm state on n1: The swarm does not have a leader.'],
         remedy: 'Start the managers that are down',
       },
       {
         that: 'is rootless',
         seen: { engine: { ...engine, securityOptions: ['name=rootless'] } },
-        says: ['error: Docker on n1 runs without root.'],
+        says: ['error: Docker on n1 is running in rootless mode.'],
       },
       {
         that: 'remaps users, and no operator has answered',
@@ -171,7 +171,7 @@ describe('doctor', () => {
           engine: { ...engine, securityOptions: ['name=userns'] },
           operator: { kind: 'absent' },
         },
-        says: ['error: Docker on n1 gives containers other users'],
+        says: ['error: Docker on n1 has user namespace remapping enabled'],
         remedy: 'userns-remap',
       },
       {
@@ -180,7 +180,7 @@ describe('doctor', () => {
           engine: { ...engine, securityOptions: ['name=selinux'] },
           operator: { kind: 'absent' },
         },
-        says: ['note: SELinux on n1 may keep the operators from Docker’s socket.'],
+        says: ['note: SELinux on n1 may deny the operators access to the Docker socket.'],
       },
       {
         that: 'has SELinux, which lets the operator work',
@@ -188,42 +188,47 @@ describe('doctor', () => {
         says: [],
       },
       {
-        that: 'has another time',
+        that: 'has clock skew',
         seen: { engine: { ...engine, clockAheadMs: -90_000 } },
-        says: ['warning: The clock of n1 is 90 s behind this machine’s.'],
+        says: ['warning: The clock on n1 is 90 s behind the local clock.'],
       },
       {
-        that: 'may log without end, before there is an operator',
+        that: 'may have unlimited logs before installation',
         seen: { engine: { ...engine, loggingDriver: 'json-file' } },
-        says: ['note: Docker on n1 may keep logs without a limit.'],
+        says: ['note: Container logs on n1 may have no size limit.'],
       },
       {
-        that: 'logs without end',
+        that: 'has no log size limit',
         seen: {
           containers: [
             container({ service: OPERATOR, log: { driver: 'json-file', sizeMax: null } }),
             container({ service: 'pgswarm-a-pg1', log: { driver: 'json-file', sizeMax: '10m' } }),
           ],
         },
-        says: ['warning: On n1 nothing limits the size of the logs of pgswarm_operator.'],
+        says: ['warning: The logs of pgswarm_operator on n1 have no size limit.'],
         remedy: '"log-driver": "local"',
       },
-      { that: 'has room', seen: disk(50), says: [] },
+      { that: 'has enough disk space', seen: disk(50), says: [] },
       {
-        that: 'has little room',
+        that: 'is low on disk space',
         seen: disk(7),
-        says: ['warning: The disk of /var/lib/docker on n1 gets full: 7GB of 100GB are free.'],
+        says: [
+          'warning: The disk that holds /var/lib/docker on n1 is filling up: 7GB of 100GB free.',
+        ],
       },
       {
-        that: 'has no room',
+        that: 'is out of disk space',
         seen: disk(0.5),
-        says: ['error: The disk of /var/lib/docker on n1 gets full: 512MB of 100GB are free.'],
+        says: [
+          'error: The disk that holds /var/lib/docker on n1 is filling up: 512MB of 100GB free.',
+        ],
       },
       {
-        that: 'has a link for smaller packets',
+        that: 'has a reduced MTU',
         seen: { machine: { link: { name: 'eth0', mtu: 1450 }, disk: null } },
-        says: ['warning: Packets between n1 and the other nodes have 1450 bytes at most (eth0)'],
-        remedy: '`pgswarm install --mtu 1450`, for a cluster’s `network: { mtu: 1450 }`',
+        says: ['warning: Interface eth0 on n1 has an MTU of 1450'],
+        remedy:
+          '`pgswarm install --mtu 1450` for the operator network, and set `network: { mtu: 1450 }`',
       },
     ]);
   });
@@ -242,7 +247,7 @@ describe('doctor', () => {
       {
         that: 'have two managers',
         seen: { nodes: [node(1), node(2)] },
-        says: ['warning: The Swarm has two managers, n1 and n2: it stops when either is lost.'],
+        says: ['warning: The Swarm has two managers, n1 and n2, and loses quorum if either fails.'],
       },
       {
         that: 'have four managers',
@@ -250,23 +255,23 @@ describe('doctor', () => {
           nodes: [1, 2, 3, 4].map((number) => node(number)),
           tasks: [...operators, task(OPERATOR, 'id-n4')],
         },
-        says: ['note: The Swarm has 4 managers, and survives the loss of 1, as it does with 3.'],
+        says: ['note: The Swarm has 4 managers but tolerates no more failures than with 3.'],
       },
       {
-        that: 'have a manager that is away',
+        that: 'include an unreachable manager',
         seen: {
           nodes: [node(1), node(2), node(3, { state: 'down', reachability: 'unreachable' })],
         },
-        says: ['warning: The manager n3 cannot be reached by the others.'],
+        says: ['warning: Manager n3 cannot be reached by the other managers.'],
       },
       {
-        that: 'have drained managers alone',
+        that: 'have only drained managers',
         seen: {
           nodes: [1, 2, 3].map((number) => node(number, { availability: 'drain' })),
           tasks: [],
           operator: { kind: 'absent' },
         },
-        says: ['error: No operator can be started: no manager is active.'],
+        says: ['error: No operator can start because no manager is active.'],
         remedy: 'docker node update --availability active n1',
       },
       {
@@ -275,7 +280,7 @@ describe('doctor', () => {
           nodes: [node(1), ...[2, 3].map((number) => node(number, { availability: 'drain' }))],
           tasks: [task(OPERATOR, 'id-n1')],
         },
-        says: ['warning: No operator is started on the managers n2 (drained) and n3 (drained).'],
+        says: ['warning: No operator can start on managers n2 (drained) and n3 (drained).'],
       },
       {
         that: 'have a worker that is down',
@@ -283,12 +288,12 @@ describe('doctor', () => {
         says: ['warning: n4 is down.'],
       },
       {
-        that: 'have one name twice',
+        that: 'have duplicate host names',
         seen: { nodes: [node(1), node(2), node(3), node(4, { ...worker, hostname: 'n3' })] },
-        says: ['warning: 2 nodes are called n3: id-n3 and id-n4.'],
+        says: ['warning: 2 nodes share the host name n3: id-n3 and id-n4.'],
       },
       {
-        that: 'have an entry from before',
+        that: 'include a stale entry',
         seen: {
           nodes: [node(1), node(2), node(3), node(4, { ...worker, hostname: 'n3', state: 'down' })],
         },
@@ -296,26 +301,26 @@ describe('doctor', () => {
         remedy: 'docker node rm id-n4',
       },
       {
-        that: 'have a Docker that is too old, and far from the others',
+        that: 'include an unsupported Docker version',
         seen: { nodes: [node(1), node(2), node(3, { engineVersion: '19.03.15' })] },
         says: [
           'warning: Docker is too old on n3 (19.03.15).',
-          'note: The versions of Docker differ: 19.03.15 on n3, 27.3.1 on n1 and n2.',
+          'note: Docker versions differ: 19.03.15 on n3, 27.3.1 on n1 and n2.',
         ],
       },
       {
-        that: 'differ by a patch',
+        that: 'differ only in their minor Docker version',
         seen: { nodes: [node(1), node(2), node(3, { engineVersion: '27.5.0' })] },
         says: [],
       },
       {
-        that: 'lack that of a server',
+        that: "do not include a server's node",
         seen: {
           nodes: [node(1), node(3), node(4)],
           clusters: [mine],
           tasks: [...operators, task(OPERATOR, 'id-n4')],
         },
-        says: ['error: Server pg2 of orders has no node.'],
+        says: ['error: Could not determine the node for server pg2 of orders.'],
       },
     ]);
   });
@@ -323,52 +328,52 @@ describe('doctor', () => {
   describe('subnets', () => {
     only([
       {
-        that: 'of a cluster overlaps another network of the Swarm',
+        that: 'a cluster subnet overlaps another Swarm network',
         seen: { clusters: [mine], networks: [...networks, network('web', '10.0.0.0/16')] },
         says: [
-          'error: The network pgswarm_control: 10.0.1.0/24 overlaps 10.0.0.0/16, the subnet of Docker’s network web.',
-          'error: The network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.0.0/16, the subnet of Docker’s network web.',
+          'error: Network pgswarm_control: 10.0.1.0/24 overlaps 10.0.0.0/16, the subnet of Docker network web.',
+          'error: Network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.0.0/16, the subnet of Docker network web.',
         ],
       },
       {
-        that: 'of a cluster overlaps one of this machine alone',
+        that: 'a cluster subnet overlaps a local network',
         seen: { clusters: [mine], networks: [...networks, network('web', '10.0.200.0/24', true)] },
         says: [
-          'error: The network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet of Docker’s network web.',
+          'error: Network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet of Docker network web.',
         ],
         remedy: 'such as 10.0.201.0/24',
       },
       {
-        that: 'of the operators overlaps the gateway of all services',
+        that: 'the operator subnet overlaps docker_gwbridge',
         seen: { networks: [networks[0]!, network('docker_gwbridge', '10.0.0.0/16', true)] },
-        says: ['error: The network pgswarm_control: 10.0.1.0/24 overlaps 10.0.0.0/16'],
+        says: ['error: Network pgswarm_control: 10.0.1.0/24 overlaps 10.0.0.0/16'],
       },
       {
-        that: 'of a cluster and the operators overlap, which is told once',
+        that: 'an overlap between a cluster and the operators is reported once',
         seen: {
           clusters: [mine],
           networks: [...networks, network('pgswarm-orders', '10.0.1.0/24')],
         },
         says: [
-          'error: The network pgswarm-orders: 10.0.1.0/24 overlaps 10.0.1.0/24, the subnet of Docker’s network pgswarm_control.',
+          'error: Network pgswarm-orders: 10.0.1.0/24 overlaps 10.0.1.0/24, the subnet of Docker network pgswarm_control.',
         ],
       },
       {
-        that: 'of two clusters overlap, which is told once',
+        that: 'an overlap between two clusters is reported once',
         seen: {
           clusters: [mine, { ...mine, cluster: 'ledger', servers: [] }],
           networks: [...networks, network('pgswarm-orders', '10.0.200.0/24')],
         },
         says: [
-          'error: The network pgswarm-ledger: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet of cluster orders.',
+          'error: Network pgswarm-ledger: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet of cluster orders.',
         ],
-        remedy: 'Give ledger another subnet in its file, such as 10.0.201.0/24',
+        remedy: 'Set a different subnet, such as 10.0.201.0/24, in the cluster file of ledger',
       },
       {
-        that: 'has nodes in it',
+        that: 'a subnet contains node addresses',
         seen: { nodes: [node(1, { address: '10.0.1.5' }), node(2), node(3)] },
         says: [
-          'error: The network pgswarm_control (10.0.1.0/24) has the addresses of n1 (10.0.1.5)',
+          'error: The subnet of network pgswarm_control (10.0.1.0/24) contains the addresses of n1 (10.0.1.5)',
         ],
         remedy: '--subnet 10.1.0.0/24 pgswarm_control',
       },
@@ -380,17 +385,17 @@ describe('doctor', () => {
     const { services } = well;
     only([
       {
-        that: 'of a server is published by the ingress mesh',
+        that: 'a server port is published by the ingress mesh',
         seen: {
           clusters: [{ ...mine, servers: [mine.servers[0]!] }],
           services: [...services, service('old', port('ingress'))],
         },
         says: [
-          'error: Server pg1 of orders wants port 5432 of n1, which the service old publishes, too.',
+          'error: Server pg1 of orders needs port 5432 on n1, which is also published by the service old.',
         ],
       },
       {
-        that: 'is published on another node',
+        that: 'the same port is published on a different node',
         seen: {
           clusters: [mine],
           services: [...services, service('old', port('host'))],
@@ -399,7 +404,7 @@ describe('doctor', () => {
         says: [],
       },
       {
-        that: 'is the server’s own',
+        that: 'the port is published by the server itself',
         seen: {
           clusters: [mine],
           services: [...services, service('pgswarm-orders-pg1', port('host'))],
@@ -408,14 +413,14 @@ describe('doctor', () => {
         says: [],
       },
       {
-        that: 'is taken by a container on this node',
+        that: 'the port is used by a local container',
         seen: { clusters: [mine], containers: [container({ name: 'old', ports: [5432] })] },
         says: [
-          'error: Server pg1 of orders wants port 5432 of n1, which the container old publishes, too.',
+          'error: Server pg1 of orders needs port 5432 on n1, which is also published by the container old.',
         ],
       },
       {
-        that: 'is taken before there is a cluster',
+        that: 'the default port is in use before any cluster exists',
         seen: { containers: [container({ name: 'old', ports: [5432] })] },
         says: ['note: Port 5432 is published by the container old.'],
       },
@@ -427,20 +432,20 @@ describe('doctor', () => {
     const none = { services: [], tasks: [], operator: absent };
     only([
       {
-        that: 'is not there yet',
+        that: 'is not installed yet',
         seen: none,
         says: ['note: pgswarm is not installed in this Swarm'],
         remedy: 'pgswarm install',
       },
       {
-        that: 'is gone, and clusters are left',
+        that: 'was removed while clusters still exist',
         seen: { ...none, clusters: [mine] },
         says: ['error: pgswarm is not installed in this Swarm'],
       },
       {
-        that: 'has another name',
+        that: 'has the wrong stack name',
         seen: { ...none, services: [service('pg_operator', { isOperator: true })] },
-        says: ['error: The operators run as the service pg_operator.'],
+        says: ['error: The operator service has the unexpected name pg_operator.'],
         remedy: 'docker stack rm pg',
       },
       {
@@ -451,13 +456,13 @@ describe('doctor', () => {
             task(OPERATOR, 'id-n3', { state: 'rejected', error: 'No such image: pgswarm:1' }),
           ],
         },
-        says: ['warning: No operator runs on n3.'],
+        says: ['warning: No operator is running on n3.'],
         remedy: 'pgswarm image load pgswarm:1',
       },
       {
-        that: 'runs nowhere',
+        that: 'has no running operator',
         seen: { tasks: [], operator: absent },
-        says: ['error: No operator runs on n1, n2 and n3.'],
+        says: ['error: No operator is running on n1, n2 and n3.'],
       },
       {
         that: 'runs from two images',
@@ -465,32 +470,34 @@ describe('doctor', () => {
           tasks: [...operators.slice(0, 2), task(OPERATOR, 'id-n3', { image: 'pgswarm:2' })],
         },
         says: [
-          'warning: Operators run from different images: pgswarm:1 on n1 and n2, pgswarm:2 on n3.',
+          'warning: The operators are running different images: pgswarm:1 on n1 and n2, pgswarm:2 on n3.',
         ],
       },
       {
-        that: 'does not answer',
+        that: 'is not responding',
         seen: { operator: { kind: 'silent', because: 'No operator leads.' } },
-        says: ['error: The operator on n1 runs, but does not answer.'],
+        says: ['error: The operator on n1 is running but not responding.'],
       },
       {
-        that: 'does not answer while it gets its root key',
+        that: 'is not responding while it waits for the root key',
         seen: {
           services: [service(OPERATOR, { isOperator: true, hasRootKey: false })],
           operator: { kind: 'silent', because: 'answered 401' },
         },
-        says: ['warning: The operators are being started: the one on n1 does not answer yet.'],
+        says: [
+          'warning: The operators are starting, and the operator on n1 is not responding yet.',
+        ],
       },
       {
-        that: 'does not answer while it is replaced',
+        that: 'is not responding during an update',
         seen: {
           services: [service(OPERATOR, { isOperator: true, isUpdating: true })],
           operator: { kind: 'silent', because: 'answered 401' },
         },
-        says: ['warning: The operators are being started'],
+        says: ['warning: The operators are starting'],
       },
       {
-        that: 'lacks an image of a registry',
+        that: 'cannot pull its image from a registry',
         seen: {
           services: [service(OPERATOR, { isOperator: true, image: 'r.example.com/pg:1' })],
           tasks: [
@@ -498,13 +505,13 @@ describe('doctor', () => {
             task(OPERATOR, 'id-n3', { state: 'rejected', error: 'No such image: r…' }),
           ],
         },
-        says: ['warning: No operator runs on n3.'],
+        says: ['warning: No operator is running on n3.'],
         remedy: '`docker login r.example.com`, then `pgswarm install`',
       },
       {
-        that: 'has another version than this command',
+        that: 'runs a different version than the CLI',
         seen: { operator: { kind: 'answers', version: '0.9.0', versionHere: '1.0.0' } },
-        says: ['warning: The leading operator is pgswarm 0.9.0, this command is pgswarm 1.0.0.'],
+        says: ['warning: The leading operator runs pgswarm 0.9.0, but this CLI is pgswarm 1.0.0.'],
       },
       {
         that: 'cannot start a server',
@@ -515,20 +522,22 @@ describe('doctor', () => {
             task('pgswarm-orders-pg1', 'id-n1', { state: 'pending', error: 'no suitable node' }),
           ],
         },
-        says: ['warning: The container of pgswarm-orders-pg1 does not run on n1: pending, no suit'],
+        says: [
+          'warning: The container of pgswarm-orders-pg1 is not running on n1: pending, no suit',
+        ],
       },
     ]);
   });
 
-  it('says once what keeps many things from being known', () => {
+  it('reports a failed query once, even if it affects several checks', () => {
     const because = 'Docker’s GET /nodes: forbidden';
     const findings = diagnose({ ...examined({}), nodes: { unknown: because } });
     expect(findings).to.have.length(1);
     expect(findings[0]).to.include({ severity: 'error', why: because });
-    expect(findings[0]?.what).to.include('the number of managers, whether all managers are up');
+    expect(findings[0]?.what).to.include('the number of managers, manager reachability');
   });
 
-  it('does not ask a Swarm that cannot answer', () => {
+  it('skips the Swarm checks if the node is not in a Swarm', () => {
     const off = { unknown: null };
     const findings = diagnose({
       ...examined({ engine: { ...engine, swarmState: 'inactive', isManager: false } }),

@@ -54,8 +54,8 @@ function portsOf(refusal: OperatingError): RoundPorts {
 const look = async (refusal: OperatingError): ReturnType<typeof lookAround> =>
   lookAround(portsOf(refusal), new AbortController().signal);
 
-describe('a look at the branch', () => {
-  it('takes the other files when the store refuses one', async () => {
+describe('a Git sync', () => {
+  it('applies the other files when the store rejects one', async () => {
     const { fates } = await look(
       new OperatingError('refused', 'RecordTooLarge', 'it is too large'),
     );
@@ -66,7 +66,7 @@ describe('a look at the branch', () => {
     expect(fates[0]?.message).to.match(/too large/);
   });
 
-  it('tells of some files that are nobody’s, however many there are', () => {
+  it('lists a limited number of invalid files that belong to no cluster', () => {
     const stray = (index: number): Fate => ({
       cluster: null,
       path: `${index}.yaml`,
@@ -83,7 +83,7 @@ describe('a look at the branch', () => {
     expect(homelessTrouble([{ ...stray(1), cluster: 'orders' }], ['orders'])).to.equal(null);
   });
 
-  it('is done again when somebody else has written', async () => {
+  it('propagates a write conflict so that the sync is retried', async () => {
     const outrun = new OperatingError('stale', 'CommitOutrun', 'another commit was taken');
     expect(await look(outrun).catch((error: unknown) => error)).to.equal(outrun);
   });

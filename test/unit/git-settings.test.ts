@@ -12,8 +12,8 @@ const parse = (
 
 const REPOSITORY = 'https://git.example.com/team/fleet.git';
 
-describe('the settings of the Git repository', () => {
-  it('are none without a repository', () => {
+describe('Git settings', () => {
+  it('are absent without a repository', () => {
     expect(parse({ BRANCH: 'main', REPOSITORY: ' ' })).to.deep.equal({ kind: 'none' });
   });
 
@@ -35,7 +35,7 @@ describe('the settings of the Git repository', () => {
     });
   });
 
-  it('take what was given', () => {
+  it('use the configured values', () => {
     const parsed = parse({
       REPOSITORY,
       BRANCH: 'release/1.x',
@@ -65,33 +65,48 @@ describe('the settings of the Git repository', () => {
     { REPOSITORY: 'ssh://git@git.example.com:2222/fleet.git', ...keys },
   ];
   for (const environment of SOUND) {
-    it(`are sound with ${environment['REPOSITORY']!}`, () => {
+    it(`are valid with ${environment['REPOSITORY']!}`, () => {
       expect(parse(environment).kind).to.equal('settings');
     });
   }
 
   const FAULTS: readonly (readonly [Record<string, string>, RegExp])[] = [
-    [{ REPOSITORY: 'https://me:hunter2@git.example.com/fleet.git' }, /has a password in it/],
-    [{ REPOSITORY: 'https://ghp_hunter2@git.example.com/fleet.git' }, /if it is a token/],
-    [{ REPOSITORY: 'https://me:hun@ter2@git.example.com/fleet.git' }, /^(?!.*ter2).*not a repo/],
-    [{ REPOSITORY: '--upload-pack=touch /tmp/x' }, /is not a repository/],
-    [{ REPOSITORY: 'ext::sh -c true' }, /is not a repository/],
-    [{ REPOSITORY: 'fleet' }, /is not a repository/],
-    [{ REPOSITORY, BRANCH: '--force' }, /not a branch/],
-    [{ REPOSITORY, BRANCH: 'a..b' }, /not a branch/],
-    [{ REPOSITORY, BRANCH: 'main:other' }, /not a branch/],
-    [{ REPOSITORY, PATH: '../etc' }, /leads out/],
+    [{ REPOSITORY: 'https://me:hunter2@git.example.com/fleet.git' }, /must not contain a password/],
+    [
+      { REPOSITORY: 'https://ghp_hunter2@git.example.com/fleet.git' },
+      /if the user name is a token/,
+    ],
+    [
+      { REPOSITORY: 'https://me:hun@ter2@git.example.com/fleet.git' },
+      /^(?!.*ter2).*not a valid repo/,
+    ],
+    [{ REPOSITORY: '--upload-pack=touch /tmp/x' }, /is not a valid repository/],
+    [{ REPOSITORY: 'ext::sh -c true' }, /is not a valid repository/],
+    [{ REPOSITORY: 'fleet' }, /is not a valid repository/],
+    [{ REPOSITORY, BRANCH: '--force' }, /not a valid branch/],
+    [{ REPOSITORY, BRANCH: 'a..b' }, /not a valid branch/],
+    [{ REPOSITORY, BRANCH: 'main:other' }, /not a valid branch/],
+    [{ REPOSITORY, PATH: '../etc' }, /points outside/],
     [{ REPOSITORY, POLL: '2' }, /PGSWARM_GIT_POLL.*unit/],
-    [{ REPOSITORY, WEBHOOK_SECRET_FILE: '/x', WEBHOOK_PORT: '70000' }, /1 to 65535/],
+    [{ REPOSITORY, WEBHOOK_SECRET_FILE: '/x', WEBHOOK_PORT: '70000' }, /between 1 and 65535/],
     [{ REPOSITORY, STATUS_URL: 'ftp://example.com/' }, /http:\/\/ or https/],
     [{ REPOSITORY: 'git@git.example.com:fleet.git' }, /both PGSWARM_GIT_SSH_KEY_FILE/],
-    [{ REPOSITORY: '/srv/fleet.git', TOKEN_FILE: '/x' }, /for https/],
-    [{ REPOSITORY: 'http://git.example.com/fleet.git', TOKEN_FILE: '/x' }, /write https:/],
-    [{ REPOSITORY: 'http://localhost@git.example.com/x.git', TOKEN_FILE: '/x' }, /write https:/],
-    [{ REPOSITORY: 'http://localhost.example.com/x.git', TOKEN_FILE: '/x' }, /write https:/],
+    [{ REPOSITORY: '/srv/fleet.git', TOKEN_FILE: '/x' }, /only be used with an https/],
+    [
+      { REPOSITORY: 'http://git.example.com/fleet.git', TOKEN_FILE: '/x' },
+      /unencrypted; use https:/,
+    ],
+    [
+      { REPOSITORY: 'http://localhost@git.example.com/x.git', TOKEN_FILE: '/x' },
+      /unencrypted; use https:/,
+    ],
+    [
+      { REPOSITORY: 'http://localhost.example.com/x.git', TOKEN_FILE: '/x' },
+      /unencrypted; use https:/,
+    ],
     [
       { REPOSITORY: 'git@h:x', SSH_KEY_FILE: '/a b', KNOWN_HOSTS_FILE: '/$(id)' },
-      /may be in the paths/,
+      /may contain only letters/,
     ],
   ];
   for (const [environment, message] of FAULTS) {
@@ -101,7 +116,7 @@ describe('the settings of the Git repository', () => {
     });
   }
 
-  it('know what goes over SSH', () => {
+  it('recognize SSH addresses', () => {
     expect(isSsh('git@git.example.com:fleet.git')).to.equal(true);
     expect(isSsh('ssh://git.example.com/fleet.git')).to.equal(true);
     expect(isSsh(REPOSITORY)).to.equal(false);

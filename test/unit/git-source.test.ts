@@ -4,8 +4,8 @@ import { parseCommit } from '../../src/core/git/source';
 const parse = (author: string, at: string, subject: string): ReturnType<typeof parseCommit> =>
   parseCommit(`${'a'.repeat(40)}\0${author}\0${at}\0${subject}\n`);
 
-describe('a commit', () => {
-  it('is told in Universal Time', () => {
+describe('parseCommit', () => {
+  it('converts the date to UTC', () => {
     expect(parse('Jane Doe', '2026-01-01T12:00:00+02:00', 'Move the primary')).to.deep.equal({
       id: 'a'.repeat(40),
       author: 'Jane Doe',
@@ -14,7 +14,7 @@ describe('a commit', () => {
     });
   });
 
-  it('writes to no terminal what a terminal obeys', () => {
+  it('strips terminal control characters', () => {
     const { author, subject } = parse(
       'J\u001b]0;x\u0007ane',
       '2026-01-01T00:00:00Z',
@@ -23,12 +23,12 @@ describe('a commit', () => {
     expect([author, subject]).to.deep.equal(['J ]0;x ane', 'a b c']);
   });
 
-  it('fills no record by the name of its author', () => {
+  it('truncates long author names and subjects', () => {
     const { author, subject } = parse('J'.repeat(700_000), '2026-01-01T00:00:00Z', 's'.repeat(1e6));
     expect([author.length, subject.length]).to.deep.equal([100, 200]);
   });
 
-  it('of no date is newer than nothing', () => {
+  it('treats an invalid date as the epoch', () => {
     expect(parse('Jane', '292277026-12-04T15:30:07Z', 'x').at).to.equal('1970-01-01T00:00:00.000Z');
   });
 });

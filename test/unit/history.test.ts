@@ -38,7 +38,7 @@ const entry = (minute: number, message = `event ${minute}`): HistoryEntry => ({
 });
 const log = createLogger({ silent: true });
 
-describe('a journal on the operator’s volume', () => {
+describe("the operator's event journal", () => {
   let folder = '';
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'pgswarm-journal-'));
@@ -60,7 +60,7 @@ describe('a journal on the operator’s volume', () => {
   const read = (since = ''): Promise<readonly HistoryEntry[]> =>
     new FileJournal(folder, log).read('orders', since);
 
-  it('keeps what the store has forgotten, and nothing twice', async () => {
+  it('retains events dropped from the state record, without duplicates', async () => {
     const first = new FileJournal(folder, log);
     first.add('orders', [entry(1), entry(2)]);
     first.add('orders', [entry(2), entry(3)]);
@@ -72,7 +72,7 @@ describe('a journal on the operator’s volume', () => {
     expect(await second.read('orders', entry(3).at)).to.deep.equal([entry(3), entry(4)]);
   });
 
-  it('keeps clusters apart, for its owner alone', async () => {
+  it('uses a separate, private file for each cluster', async () => {
     const journal = new FileJournal(folder, log);
     journal.add('orders', [entry(1)]);
     journal.add('ledger', [entry(2)]);
@@ -81,7 +81,7 @@ describe('a journal on the operator’s volume', () => {
     expect(statSync(join(folder, 'orders.jsonl')).mode & 0o077).to.equal(0);
   });
 
-  it('begins a new file when one is large, and drops the one before the last', async () => {
+  it('rotates a large file and keeps one previous file', async () => {
     const file = join(folder, 'orders.jsonl');
     const large = (message: string): string =>
       `${JSON.stringify(entry(1, message))}\n${' '.repeat(5 * 1024 * 1024)}\n`;
@@ -95,7 +95,7 @@ describe('a journal on the operator’s volume', () => {
     expect(statSync(file).size).to.be.below(1000);
   });
 
-  it('leaves out a line that a crash has cut short', async () => {
+  it('skips a line truncated by a crash', async () => {
     const journal = new FileJournal(folder, log);
     journal.add('orders', [entry(1)]);
     await journal.read('orders', '');
@@ -107,7 +107,7 @@ describe('a journal on the operator’s volume', () => {
     expect(await next.read('orders', '')).to.deep.equal([entry(1), entry(2), entry(3)]);
   });
 
-  it('stops nothing when it cannot be written', async () => {
+  it('does not throw on a write failure', async () => {
     const file = join(folder, 'file');
     writeFileSync(file, '');
     const journal = new FileJournal(join(file, 'below'), log);
@@ -119,7 +119,7 @@ describe('a journal on the operator’s volume', () => {
   });
 
   // Each blocked file operation occupies one of the four threads shared by file and DNS requests.
-  it('that hangs keeps nobody waiting, and nothing else from being read', async () => {
+  it('times out on a disk that hangs, without blocking other file reads', async () => {
     const journal = new FileJournal(folder, log);
     const clusters = ['a', 'b', 'c', 'd'];
     hanging = clusters.map((each) => join(folder, `${each}.jsonl`));
@@ -129,13 +129,13 @@ describe('a journal on the operator’s volume', () => {
     const asked = failureOf(journal.read('d', ''));
     await seconds.tickAsync(2_000);
     seconds.restore();
-    expect((await asked).message).to.include('nothing came from its disk within 2 s');
+    expect((await asked).message).to.include('reading from the disk timed out after 2 s');
     expect(await readFile(__filename, 'utf8')).to.include('that hangs');
     comeBack();
     expect(await journal.read('d', '')).to.deep.equal([entry(1)]);
   });
 
-  it('forgets clusters that were deleted long ago', async () => {
+  it('removes the history of clusters that were deleted long ago', async () => {
     const journal = new FileJournal(folder, log);
     const quiet = ['quiet.jsonl', 'gone.jsonl', 'gone.jsonl.1', 'notes.txt'];
     for (const name of [...quiet, 'late.jsonl']) writeFileSync(join(folder, name), '');
@@ -151,14 +151,14 @@ describe('a journal on the operator’s volume', () => {
   });
 });
 
-describe('what a leader writes down', () => {
+describe('history recorded by the leading operator', () => {
   const kept: HistoryEntry[] = [];
   const journal = {
     add: (_: string, entries: readonly HistoryEntry[]) => void kept.push(...entries),
   };
   beforeEach(() => void kept.splice(0));
 
-  it('its decision, with what was seen, how long it took, and who applied the spec', () => {
+  it('includes each decision with its evidence, duration and spec author', () => {
     const { asked } = switchover();
     const history = new ClusterHistory('orders', journal);
     history.decided(decide(asked), viewOf(asked, asked.state!), 12);
@@ -177,7 +177,7 @@ describe('what a leader writes down', () => {
     );
   });
 
-  it('what others have recorded, and each generation once', () => {
+  it('includes events from the state record, and each generation once', () => {
     const { state, record } = running();
     const history = new ClusterHistory('orders', journal);
     history.noted(state, record);
@@ -190,19 +190,19 @@ describe('what a leader writes down', () => {
 });
 
 describe('the history of a cluster', () => {
-  it('says who is silent, and for how long', () => {
+  it('shows which servers are not reporting, and for how long', () => {
     const silent = withReport(running(), 'pg2', null);
     const gone = { ...running(), nowMs: NOW_MS + 4_200 };
-    expect(evidenceOf(viewOf(silent, silent.state!))[1]).to.equal('pg2: never heard');
-    expect(evidenceOf(viewOf(gone, gone.state!))[1]).to.equal('pg2: silent for 4.2 s');
+    expect(evidenceOf(viewOf(silent, silent.state!))[1]).to.equal('pg2: no report received');
+    expect(evidenceOf(viewOf(gone, gone.state!))[1]).to.equal('pg2: no report for 4.2 s');
   });
 
-  it('names where a spec came from', () => {
+  it('names the source of a spec', () => {
     expect(sourceText({ kind: 'apply', by: 'ada' })).to.equal('ada');
     expect(sourceText({ kind: 'file', path: '/etc/a.yaml' })).to.equal('/etc/a.yaml');
   });
 
-  it('the store keeps what was seen when a role changes', () => {
+  it('keeps evidence in the state record for role changes', () => {
     const { promoting, pair } = switchover();
     const rules = (situation: typeof pair): readonly string[] =>
       situation.state!.events.filter(({ evidence }) => evidence).map(({ rule }) => rule);
@@ -223,7 +223,7 @@ describe('pgswarm events', () => {
     return output.text();
   };
 
-  it('tells what the volumes have and the store, once each', async () => {
+  it('merges the journal and the state record without duplicates', async () => {
     const old = { ...entry(0, 'long ago'), at: '2025-12-24T00:00:00.000Z', durationMs: 7 };
     const text = await ask('-n 100 -o json', () =>
       Promise.resolve([old, ...pair.state!.events.slice(0, 2)]),
@@ -231,7 +231,7 @@ describe('pgswarm events', () => {
     expect(JSON.parse(text)).to.deep.equal([old, ...pair.state!.events]);
   });
 
-  it('asks for what was since', async () => {
+  it('passes --since to the operator as a timestamp', async () => {
     let asked: string | null = '';
     const output = recordingOutput();
     const history = (since: string | null): Promise<[]> => {
@@ -245,7 +245,20 @@ describe('pgswarm events', () => {
     expect(asked).to.equal('2026-01-01T00:00:00.000Z');
   });
 
-  it('watches: each once, as a line of its own', async () => {
+  it('prints only new events with -n 0 --watch', async () => {
+    const output = recordingOutput();
+    let polls = 0;
+    const history = (): Promise<readonly HistoryEntry[]> => {
+      polls += 1;
+      return Promise.resolve(polls < 3 ? [entry(20)] : [entry(20), entry(21)]);
+    };
+    const ports = portsOf({ ...(await world(pair)), history }, output);
+    const clock = { ...ports.clock, pause: () => Promise.resolve(polls < 4) };
+    await runCli(['events', 'orders', '--watch', '-n', '0', '-o', 'json'], { ...ports, clock });
+    expect(output.text()).to.equal(JSON.stringify(entry(21)));
+  });
+
+  it('prints each event once, on its own line, with --watch', async () => {
     const output = recordingOutput();
     let looks = 0;
     const history = (): Promise<readonly HistoryEntry[]> => {

@@ -10,11 +10,11 @@ const task = (changes: Partial<OperatorTask>): OperatorTask => ({
 const next = task({ id: 'new', state: 'pending', isWanted: true, error: ERROR });
 
 describe('an operator whose port is in use', () => {
-  it('is in no trouble while the one before it is ending', () => {
+  it('has no error while the previous operator is stopping', () => {
     expect(presentTroubleIn([task({}), next], new Set())).to.equal(null);
   });
 
-  it('is in trouble when that one is gone', () => {
+  it('has an error once the previous operator has stopped', () => {
     const gone = task({ state: 'shutdown' });
     expect(presentTroubleIn([gone, next], new Set())).to.equal(`n1: ${ERROR}`);
   });

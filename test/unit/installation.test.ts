@@ -47,13 +47,13 @@ describe('a first installation', () => {
     [['pgswarm', 'gitops'], GIT],
     [['pgswarm', 'page', 'gitops'], { page: true, ...GIT }],
   ] as const) {
-    it(`is what docker stack deploy makes of ${files.join(' + ')}`, () => {
+    it(`matches docker stack deploy with ${files.join(' + ')}`, () => {
       const { service } = stackOf(files.map(manifest), options);
       expect(chosen(firstService('pgswarm:dev'), choices)).to.deep.equal(service);
     });
   }
 
-  it('has the choices that the file takes from variables', () => {
+  it('supports the options that the stack file reads from variables', () => {
     const variables = {
       PGSWARM_IMAGE: 'registry.example.com/pgswarm:1',
       PGSWARM_LOG_LEVEL: 'debug',
@@ -65,18 +65,18 @@ describe('a first installation', () => {
     expect(spec).to.deep.equal(service);
   });
 
-  it('makes the same network', () => {
+  it('creates the same network as the stack file', () => {
     const { networks } = stackOf([manifest('pgswarm')], options);
     expect(networks['control']).to.deep.equal(controlNetwork(undefined));
   });
 
-  it('knows the secrets of every file', () => {
+  it('covers all secrets in the GitOps manifest', () => {
     const { secrets } = load(readFileSync(manifest('gitops'), 'utf8')) as { secrets: object };
     expect(Object.keys(SECRETS)).to.include.members(Object.keys(secrets));
   });
 });
 
-describe('a change of an installation', () => {
+describe('updating an installation', () => {
   /** A service that a user has customized with a stack file and `docker service update`. */
   const own = chosen(
     withRootKey(firstService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
@@ -92,18 +92,18 @@ describe('a change of an installation', () => {
     },
   };
 
-  it('is none without a choice', () => {
+  it('changes nothing without options', () => {
     expect(chosen(before, {})).to.equal(before);
   });
 
-  it('is none when it is so already', () => {
+  it('changes nothing if the options already match', () => {
     const again = { page: true, watch: '/srv/clusters', metricsPort: '7701', logLevel: 'info' };
     expect(chosen(before, again)).to.deep.equal(before);
     const image = { name: 'registry.example.com/pgswarm:1.0.0', pinned: null };
     expect(chosen(before, { image })).to.deep.equal(before);
   });
 
-  it('touches only what is named', () => {
+  it('changes only the specified options', () => {
     const after = chosen(before, { logLevel: 'debug' });
     const { Env: variables, ...container } = after.TaskTemplate.ContainerSpec;
     const { Env: earlier, ...others } = before.TaskTemplate.ContainerSpec;
@@ -117,7 +117,7 @@ describe('a change of an installation', () => {
     expect(template).to.deep.include({ LogDriver: { Name: 'journald' }, ForceUpdate: 3 });
   });
 
-  it('gives back what it took', () => {
+  it('restores the original service when an option is reverted', () => {
     const bare = chosen(before, { page: false, watch: false });
     expect(bare.EndpointSpec).to.deep.equal({ Mode: 'dnsrr' });
     expect(environment(bare).join(' ')).not.to.match(/PAGE|WATCH/);
@@ -125,7 +125,7 @@ describe('a change of an installation', () => {
     expect(chosen(chosen(before, GIT), { git: false })).to.deep.equal(before);
   });
 
-  it('moves the page, inside and outside', () => {
+  it('changes both the container port and the published port of the page', () => {
     const { EndpointSpec: endpoint } = chosen(before, { page: 8080 });
     expect(endpoint?.Ports).to.deep.equal([
       { Protocol: 'tcp', TargetPort: 8080, PublishedPort: 8080, PublishMode: 'host' },
@@ -133,7 +133,7 @@ describe('a change of an installation', () => {
     expect(environment(chosen(before, { page: 8080 }))).to.include('PGSWARM_PAGE_PORT=8080');
   });
 
-  it('keeps old links to the page void while it is off', () => {
+  it('keeps revoked page links invalid when the page is re-enabled', () => {
     const container = before.TaskTemplate.ContainerSpec;
     const Env = container.Env!.map((each) => each.replace('SALT=', 'SALT=2'));
     const template = { ...before.TaskTemplate, ContainerSpec: { ...container, Env } };
@@ -141,7 +141,7 @@ describe('a change of an installation', () => {
     expect(environment(chosen(off, { page: true }))).to.include('PGSWARM_PAGE_SALT=2');
   });
 
-  it('names the image with what a registry has under its name', () => {
+  it('pins the image to its registry digest', () => {
     const name = 'registry.example.com/pgswarm:2.0.0';
     const platforms = [{ Architecture: 'arm64', OS: 'linux' }];
     const pinned = { image: `${name}@sha256:2`, platforms };
@@ -154,7 +154,7 @@ describe('a change of an installation', () => {
     expect(after.Labels).to.include({ 'com.docker.stack.image': name });
   });
 
-  it('takes the key for a repository over SSH, and the token away', () => {
+  it('replaces the token with a key for an SSH repository', () => {
     const after = chosen(chosen(before, GIT), { git: 'git@git.example.com:team/fleet' });
     const { Secrets: secrets } = after.TaskTemplate.ContainerSpec;
     expect(secrets?.map((each) => each.SecretName)).to.deep.equal([
@@ -164,16 +164,20 @@ describe('a change of an installation', () => {
   });
 });
 
-describe('a choice that cannot be', () => {
+describe('an invalid installation option', () => {
   for (const [what, choices, says] of [
-    ['a branch of no repository', { gitBranch: 'main' }, 'name it with --git'],
-    ['a repository that is none', { git: 'fleet' }, 'is not a repository'],
+    ['a branch without a repository', { gitBranch: 'main' }, 'Specify one with --git'],
+    ['an invalid repository', { git: 'fleet' }, 'is not a valid repository'],
     ['a key that does not exist', { git: 'git@h:fleet' }, 'docker secret create pgswarm-git-key'],
     ['a webhook without a secret', { ...GIT, git: 'git://h/fleet' }, 'secret pgswarm-git-webhook'],
-    ['a folder that depends on where one is', { watch: 'clusters' }, 'not an absolute path'],
-    ['one port for two', { page: 7701 }, 'Port 7701 is that of the metrics'],
+    ['a relative directory', { watch: 'clusters' }, 'not an absolute path'],
+    [
+      'a port conflict',
+      { page: 7701 },
+      'Port 7701 cannot be used for both metrics and the web page',
+    ],
   ] as const) {
-    it(`is refused, with what to do: ${what}`, () => {
+    it(`is rejected with a hint: ${what}`, () => {
       expect(refused(choices, {})).to.include(says);
     });
   }

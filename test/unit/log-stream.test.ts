@@ -25,16 +25,16 @@ async function read(stream: PassThrough): Promise<{ lines: string[]; notes: stri
 }
 
 describe("a service's log", () => {
-  it('ends with what has come when a node does not answer, and says so', async () => {
+  it('returns the received lines with a warning if a node does not respond', async () => {
     const stream = new PassThrough();
     stream.write(frame('first\nsecond'));
     expect(await read(stream)).to.deep.equal({
       lines: ['first', 'second'],
-      notes: ['pgswarm-orders-pg1: A node has not answered: lines may be missing.'],
+      notes: ['pgswarm-orders-pg1: The log may be incomplete because a node did not respond.'],
     });
   });
 
-  it('that is whole has no such note', async () => {
+  it('has no warning if it is complete', async () => {
     const stream = new PassThrough();
     stream.end(frame('all\n'));
     expect(await read(stream)).to.deep.equal({ lines: ['all'], notes: [] });

@@ -11,7 +11,7 @@ import { statusOf, type Status } from '../../src/core/status';
 import { checkFile } from '../../src/cli/documents';
 import { running } from '../support/cli-ports';
 
-const HELD = 'it is paused; select pg_wal_replay_resume() ends that';
+const HELD = 'replay is paused; run pg_wal_replay_resume()';
 
 /**
  * Builds a status in which pg1 streams to pg2. `seen` is the primary's view, `own` the standby's.
@@ -49,20 +49,20 @@ const MEASURED: Partial<StreamingStandby> = {
 };
 
 describe('replication in the status', () => {
-  it('has each position with its distance and its delay', () => {
+  it('shows each WAL position with its lag in bytes and time', () => {
     const lines = replicationText(statusWith(MEASURED), plain).split('\n');
     expect(lines).to.deep.equal([
       'orders  primary pg1 at 0/3000100 on timeline 1',
       '',
-      'STANDBY  FROM  STATE      COMMITS WAIT  WAL       UP TO      BEHIND  DELAY',
-      'pg2      pg1   streaming  for any       sent      0/3000100  0 B     -',
-      '                                        written   0/3000100  0 B     0.3 ms',
-      '                                        flushed   0/3000100  0 B     0.9 ms',
-      '                                        replayed  0/3000000  256 B   1.5 s',
+      'STANDBY  FROM  STATE      SYNC STATE  WAL       LSN        BEHIND  DELAY',
+      'pg2      pg1   streaming  quorum      sent      0/3000100  0 B     -',
+      '                                      written   0/3000100  0 B     0.3 ms',
+      '                                      flushed   0/3000100  0 B     0.9 ms',
+      '                                      replayed  0/3000000  256 B   1.5 s',
     ]);
   });
 
-  it('leaves out what an earlier instance manager does not say', () => {
+  it('omits fields that an older instance manager does not report', () => {
     const { servers } = statusWith({ sentLsn: '0/3000100', flushedLsn: null, replayedLsn: null });
     expect(servers[1]?.replication).to.deep.equal({
       from: 'pg1',
@@ -72,16 +72,16 @@ describe('replication in the status', () => {
     expect(servers[0]).not.to.have.property('replication');
   });
 
-  it('names a standby that replays nothing, before anybody wants it as primary', () => {
+  it('shows blocked WAL replay even if no promotion is pending', () => {
     const status = statusWith(MEASURED, { heldBy: HELD });
-    const line = `pg2 replays nothing: ${HELD}`;
+    const line = `WAL replay on pg2 is blocked: ${HELD}`;
     expect(replicationText(status, plain)).to.include(line);
     const whole = statusText({ status, silence: null }, new Date(), plain);
     expect(whole).to.include(line);
     expect(status.servers[1]).to.include({ eligible: false, because: line });
   });
 
-  it('is measured by position', () => {
+  it('exports metrics for each WAL position', () => {
     const [, pg2] = statusWith(MEASURED).servers;
     const samples = serverSamples('orders', pg2!).filter(({ name }) => /repl/.test(name));
     expect(

@@ -63,13 +63,13 @@ describe('pgswarm report', () => {
     return { file, text: gunzipSync(readFileSync(file)).toString(), output: output.text() };
   }
 
-  it('holds no secret of its cluster', async () => {
+  it('contains no secrets', async () => {
     const { text } = await report(await secretWorld());
     expect(text).to.contain('hello from the log').and.to.contain('[hidden]');
     for (const secret of SECRETS) expect(text).not.to.contain(secret);
   });
 
-  it('is a tar for its owner, with everything in it', async () => {
+  it('creates a complete tar archive that only its owner can read', async () => {
     const { file, output } = await report(await secretWorld());
     expect(statSync(file).mode & 0o777).to.equal(0o600);
     const paths = execFileSync('tar', ['tzf', file]).toString().trim().split('\n');
@@ -91,19 +91,19 @@ describe('pgswarm report', () => {
       'logs/operator.log',
     ]);
     // A file that cannot be collected is reported and does not affect the other files.
-    expect(output).to.match(/not to be had: logs\/pg2\.log/);
+    expect(output).to.match(/Could not collect logs\/pg2\.log/);
   });
 
-  it('is never written over another file', async () => {
+  it('never overwrites an existing file', async () => {
     const made = await secretWorld();
     const { file } = await report(made);
     const output = recordingOutput();
     expect(await runCli(['report', 'orders', '-o', file], portsOf(made, output))).to.equal(1);
-    expect(output.text()).to.match(/Name another file with -o FILE/);
+    expect(output.text()).to.match(/Specify a different file with -o FILE/);
   });
 });
 
-describe('what is secret', () => {
+describe('redaction', () => {
   const rows: readonly (readonly [text: string, redacted: string])[] = [
     ['alter role app password $$secret$$ valid', 'alter role app password [hidden] valid'],
     ["alter role app password $a$it's$a$;", 'alter role app password [hidden];'],
@@ -140,7 +140,7 @@ describe('what is secret', () => {
     it(text, () => expect(redactText(text, [])).to.equal(redacted));
   }
 
-  it('by the name of a field, however deep; counts and names of secrets stay', () => {
+  it('redacts nested fields by name, but keeps counts and secret names', () => {
     const value = {
       a: [{ ssl_passphrase_command: 'x' }],
       tokens: 3,
@@ -155,7 +155,7 @@ describe('what is secret', () => {
 });
 
 describe('a tar archive', () => {
-  it('is what tar reads, whatever the length', async () => {
+  it('can be read by tar for any file size', async () => {
     const files = [0, 1, 511, 512, 513].map((length) => ({
       path: `a/${length}`,
       text: 'x'.repeat(length),

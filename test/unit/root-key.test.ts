@@ -49,7 +49,7 @@ describe('the root key in Docker', () => {
   };
 
   for (const changes of [0, 1, 2, 3, 4]) {
-    it(`gets its proper name, also when all ends after ${changes} changes`, async () => {
+    it(`gets its regular name even if interrupted after ${changes} changes`, async () => {
       const next = await replace();
       service.changesLeft = changes;
       await settle(next).catch(() => undefined);
@@ -62,7 +62,7 @@ describe('the root key in Docker', () => {
     });
   }
 
-  it('stays while Swarm may still go back to the one from before', async () => {
+  it('is kept while Swarm may still roll back', async () => {
     const next = await replace();
     await docker.post('/services/s1/update', { query: { version: 1 }, body: service.spec });
     service.fate = () => ({ tasks: [], update: 'updating' });
@@ -70,7 +70,7 @@ describe('the root key in Docker', () => {
     expect(Object.keys(service.secrets)).to.deep.equal([ROOT_KEY_SECRET, NEXT_ROOT_KEY_SECRET]);
   });
 
-  it('is never taken away while another one is still to take its place', async () => {
+  it('is not removed during a rotation', async () => {
     const present = keyInFile();
     const id = await ensureNextRootKey(docker);
     await settle(present);
@@ -80,7 +80,7 @@ describe('the root key in Docker', () => {
     expect(nextRootKeyIn(service.spec)?.SecretID).to.equal(id);
   });
 
-  it('comes back with the next one after a stack file has taken both away', async () => {
+  it('is remounted with the next key after a stack deployment removes both', async () => {
     await ensureNextRootKey(docker);
     service.spec = firstService('pgswarm:dev');
     await mountRootKey(docker, 'self');
@@ -88,7 +88,7 @@ describe('the root key in Docker', () => {
     expect(nextRootKeyIn(service.spec)?.SecretName).to.equal(NEXT_ROOT_KEY_SECRET);
   });
 
-  it('is the next one where the one from before is gone already', async () => {
+  it('falls back to the next key if the previous key was already deleted', async () => {
     const next = await replace();
     const { [ROOT_KEY_SECRET]: _, ...left } = service.secrets;
     service.secrets = left;
@@ -97,7 +97,7 @@ describe('the root key in Docker', () => {
     expect(keyInFile()).to.deep.equal(next);
   });
 
-  it('is not changed again before the last change is over', async () => {
+  it('cannot be rotated again until the last rotation has finished', async () => {
     const next = await replace();
     service.changesLeft = 3;
     await settle(next).catch(() => undefined);

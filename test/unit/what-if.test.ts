@@ -81,114 +81,120 @@ interface Row {
 }
 
 const rows: readonly Row[] = [
-  { name: 'the primary’s node', in: trio, lose: 'n1', outcome: 'promoted', successor: 'pg2' },
-  { name: 'the primary’s container', in: trio, lose: 'pg1', outcome: 'promoted', successor: 'pg2' },
+  { name: "the primary's node", in: trio, lose: 'n1', outcome: 'promoted', successor: 'pg2' },
+  { name: "the primary's container", in: trio, lose: 'pg1', outcome: 'promoted', successor: 'pg2' },
   { name: 'a standby', in: trio, lose: 'n2', outcome: 'goes-on' },
   {
-    name: 'the primary; one standby is further',
+    name: 'the primary, with one standby ahead of the other',
     in: behind(trio, 'pg2', '0/2FFFFF0'),
     lose: 'n1',
     outcome: 'promoted',
     successor: 'pg3',
   },
   {
-    name: 'the primary; every standby lacks too much',
+    name: 'the primary, with all standbys lagging too far',
     in: behind(behind(trio, 'pg2', '0/1000000'), 'pg3', '0/1000000'),
     lose: 'n1',
     outcome: 'waits',
-    because: /more than failover\.maxLag/,
+    because: /exceeds failover\.maxLag/,
   },
   {
-    name: 'the primary and a standby; the only manager stays',
+    name: 'the primary and a standby, with the only manager surviving',
     in: withManagers(trio, ['n3']),
     lose: 'n1,n2',
     outcome: 'waits',
-    because: /nobody takes over without an answer of pg2; if pg1 is dead: pgswarm promote orders/,
+    because:
+      /failover requires a response from pg2; if pg1 is certainly down, run: pgswarm promote orders/,
   },
   {
-    name: 'the containers of the primary and of a standby, whose end Swarm reports',
+    name: 'the primary and standby containers, with the exit confirmed by Swarm',
     in: withTask(trio),
     lose: 'pg1,pg2',
     outcome: 'promoted',
     successor: 'pg3',
   },
   {
-    name: 'the primary and a standby, and with them the majority',
+    name: 'the primary, a standby and quorum',
     in: trio,
     lose: 'n1,n2',
     outcome: 'waits',
-    because: /1 of 3 managers is left, and Swarm needs 2/,
+    because: /1 of 3 managers available \(quorum is 2\)/,
   },
   {
-    name: 'both standbys, and with them the majority',
+    name: 'both standbys and quorum',
     in: trio,
     lose: 'n2,n3',
     outcome: 'stops',
-    because: /pg2 and pg3 cannot promise/,
+    because: /nor reach pg2 and pg3/,
   },
   {
     name: 'the only manager, which has no server',
     in: withManagers(pair, ['n3']),
     lose: 'n3',
     outcome: 'goes-on',
-    because: /pg2 can promise to wait/,
+    because: /can still reach pg2/,
   },
   {
-    name: 'the majority, where a person decides: no lease',
+    name: 'quorum, with manual failover and no lease',
     in: byHand,
     lose: 'n2,n3',
     outcome: 'goes-on',
-    because: /without a lease/,
+    because: /does not require a lease/,
   },
   {
-    name: 'the primary, where a person decides',
+    name: 'the primary, with manual failover',
     in: byHand,
     lose: 'n1',
     outcome: 'waits',
   },
   {
-    name: 'the only standby beside the leading operator',
+    name: 'the only standby and the leading operator',
     in: pair,
     lose: 'n2',
     leadingNode: 'n2',
     outcome: 'pauses',
-    because: /pg2 cannot promise/,
+    because: /nor reach pg2/,
   },
   {
-    name: 'the only standby beside Swarm’s leader',
+    name: 'the only standby and the Swarm leader',
     in: swarmLedBy(pair, 'n2'),
     lose: 'n2',
     outcome: 'pauses',
   },
   {
-    name: 'one of two standbys beside the leading operator',
+    name: 'one of two standbys and the leading operator',
     in: trio,
     lose: 'n2',
     leadingNode: 'n2',
     outcome: 'goes-on',
   },
   {
-    name: 'one of two standbys beside Swarm’s leader',
+    name: 'one of two standbys and the Swarm leader',
     in: swarmLedBy(trio, 'n2'),
     lose: 'n2',
     outcome: 'goes-on',
   },
   {
-    name: 'one of two standbys, and with it the only manager',
+    name: 'one of two standbys and the only manager',
     in: withManagers(trio, ['n2']),
     lose: 'n2',
     outcome: 'goes-on',
-    because: /pg1 goes on, since pg3 can promise to wait/,
+    because: /pg1 keeps accepting writes because it can still reach pg3/,
   },
   {
-    name: 'a standby that commits wait for',
+    name: 'a required synchronous standby',
     in: synchronous('required', 2),
     lose: 'n2',
     outcome: 'commits-wait',
   },
-  { name: 'one of two', in: synchronous('required'), lose: 'n2', outcome: 'goes-on' },
   {
-    name: 'all that commits prefer',
+    name: 'one of two standbys when only one is required',
+    in: synchronous('required'),
+    lose: 'n2',
+    outcome: 'goes-on',
+  },
+  {
+    name: 'a synchronous standby with preferred durability',
     in: synchronous('preferred', 2),
     lose: 'n2',
     outcome: 'goes-on',
@@ -201,23 +207,23 @@ const rows: readonly Row[] = [
     successor: 'pg2',
   },
   {
-    name: 'the primary, with a standby that commits must wait for then',
+    name: 'the primary, leaving too few synchronous standbys',
     in: synchronous('required', 2),
     lose: 'pg1',
     outcome: 'promoted',
     successor: 'pg2',
-    because: /then every commit waits for/,
+    because: /commits then block until/,
   },
   {
-    name: 'the primary and one who may be all that has a commit',
+    name: 'the primary and a standby that may have the only copy of a commit',
     in: withTask(synchronous('required')),
     lose: 'pg1,pg2',
     outcome: 'waits',
-    because: /must answer first; missing: pg2/,
+    because: /failover requires a response from .*; missing: pg2/,
   },
 ];
 
-describe('what if it were lost', () => {
+describe('simulated loss', () => {
   for (const row of rows) {
     it(row.name, () => {
       const found = foretell(row.in, row.lose, row.leadingNode);
@@ -227,19 +233,19 @@ describe('what if it were lost', () => {
     });
   }
 
-  it('what is known to be missing is named', () => {
+  it('reports the known amount of lost WAL', () => {
     const found = foretell(behind(pair, 'pg2', '0/2FFFC00'), 'pg1');
     expect(found.outcome).to.equal('promoted');
     expect(found.loss?.knownBytes).to.equal(1024);
   });
 
-  it('with synchronous replication nothing is lost', () => {
+  it('predicts no data loss with synchronous replication', () => {
     expect(foretell(synchronous('required'), 'pg1').loss?.because).to.match(
-      /^nothing: every acknowledged commit is on/,
+      /^none \(every acknowledged commit is on/,
     );
   });
 
-  it('the times are those of what is lost with the primary', () => {
+  it('bases the downtime on what fails together with the primary', () => {
     const faults = [
       foretell(trio, 'pg1'),
       foretell(trio, 'n1'),
@@ -249,12 +255,12 @@ describe('what if it were lost', () => {
     expect(faults).to.deep.equal(['container', 'node', 'operatorLeader', 'swarmLeader']);
   });
 
-  it('the story is told by the rules', () => {
+  it('lists the rules that the operator would apply', () => {
     const rules = foretell(trio, 'n1').story.map(({ rule }) => rule);
     expect(rules).to.include.members(['failover-begin', 'failover-promote', 'promotion-finish']);
   });
 
-  it('a paused cluster gets no steps', () => {
+  it('predicts no steps for a paused cluster', () => {
     const paused = withState(trio, { paused: { since: '2026-01-01T00:00:00Z', by: 'ada' } });
     const found = foretell(paused, 'n1');
     expect([found.outcome, found.story]).to.deep.equal(['waits', []]);
@@ -262,21 +268,21 @@ describe('what if it were lost', () => {
   });
 });
 
-describe('what is supposed to be lost', () => {
+describe('failure targets', () => {
   const find = (name: string, situation = trio): ReturnType<typeof findLost> =>
     findLost(viewOf(situation, situation.state!), [name]);
 
-  it('a node, with its server', () =>
+  it('include the server on a lost node', () =>
     expect(lostIn(trio, ['n2'])).to.deep.equal({ servers: ['pg2'], nodes: ['id-n2'] }));
-  it('a server alone', () =>
+  it('can be a server without its node', () =>
     expect(lostIn(trio, ['pg2'])).to.deep.equal({ servers: ['pg2'], nodes: [] }));
-  it('a name that is neither', () =>
+  it('reject an unknown name', () =>
     expect(find('pg4')).to.deep.equal({
       kind: 'problem',
       message:
-        'There is no server and no node pg4. Did you mean pg1? There are: pg1, pg2, pg3, n1, n2, n3.',
+        'No server or node is named pg4. Did you mean pg1? Valid names: pg1, pg2, pg3, n1, n2, n3.',
     }));
-  it('a name that is both', () => {
+  it('require a prefix for an ambiguous name', () => {
     const named = servers.map((each, index) => (index === 0 ? { ...each, name: 'n1' } : each));
     const twins = running({ failover, servers: named, primary: 'n1' });
     expect(find('n1', twins)).to.have.property('kind', 'problem');

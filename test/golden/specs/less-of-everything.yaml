@@ -1,4 +1,4 @@
-# The cluster of examples/pair.yaml with one server and one backup less, and nobody to take over.
+# The cluster of examples/pair.yaml with one server, backup retention and manual failover.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

@@ -1,4 +1,4 @@
-# Everything at once, so that everything is said at once.
+# Contains many errors, which must all be reported in one run.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: Orders }

@@ -1,4 +1,4 @@
-# The cluster of examples/pair.yaml, with more connections, and other memory for sorting.
+# The cluster of examples/pair.yaml with a higher max_connections and work_mem.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

@@ -1,4 +1,4 @@
-# The cluster of examples/pair.yaml, with other memory for sorting: a reload is enough.
+# The cluster of examples/pair.yaml with a higher work_mem, which needs only a reload.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

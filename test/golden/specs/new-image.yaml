@@ -1,4 +1,4 @@
-# The cluster of examples/pair.yaml, with another image.
+# The cluster of examples/pair.yaml with a different image.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

@@ -1,4 +1,4 @@
-# Asks for more than its servers can give.
+# Contains failover and replication settings that cannot be satisfied.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

@@ -1,4 +1,4 @@
-# The cluster of examples/pair.yaml, where a person decides when the primary has its turn.
+# The cluster of examples/pair.yaml with a supervised restart of the primary.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

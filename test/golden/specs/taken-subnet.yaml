@@ -1,4 +1,4 @@
-# Correct by itself, but not beside the cluster of examples/pair.yaml.
+# Valid in isolation, but conflicts with the cluster of examples/pair.yaml.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: invoices }

@@ -1,4 +1,4 @@
-# The cluster of examples/pair.yaml with a third server, another setting and another port.
+# The cluster of examples/pair.yaml with a third server and changed parameters and port.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: orders }

@@ -76,7 +76,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       await Promise.all(hits.map(({ cluster, primary }) => cluster.killPrimary(primary))),
     repair: nothing,
   },
-  'another primary asked for': {
+  switchover: {
     mayGoOn: true,
     strike: async (_node, _world, hits) =>
       await Promise.all(hits.map(({ cluster, primary }) => cluster.promote(nextServer(primary)))),
@@ -85,11 +85,11 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 };
 
 const program = new Command('test:shared-storage')
-  .option('--rounds <count>', 'a fault on one node each', Number, 40)
-  .option('--clusters <count>', 'beside each other', Number, 5)
-  .option('--minutes <count>', 'no round begins later', Number, 60)
-  .option('--seed <number>', 'of the order of the faults', Number, 1)
-  .option('--lab <name>', 'its lab', 'matrix')
+  .option('--rounds <count>', 'number of rounds, each with a fault on one node', Number, 40)
+  .option('--clusters <count>', 'number of concurrent clusters', Number, 5)
+  .option('--minutes <count>', 'time limit for starting new rounds', Number, 60)
+  .option('--seed <number>', 'seed for the order of the faults', Number, 1)
+  .option('--lab <name>', 'name of the lab', 'matrix')
   .addOption(
     new Option('--image <how>', 'the product image')
       .choices(['build', 'existing'])
@@ -109,7 +109,7 @@ async function main(options: Options): Promise<void> {
   const gaps = new Map<string, number[]>();
   let wrong = 0;
   try {
-    for (const cluster of clusters) await step(`making ${cluster.name}`, () => cluster.create());
+    for (const cluster of clusters) await step(`creating ${cluster.name}`, () => cluster.create());
     const random = randomOf(options.seed);
     const endMs = performance.now() + options.minutes * 60_000;
     for (let round = 0; round < options.rounds && performance.now() < endMs; round += 1) {
@@ -119,12 +119,12 @@ async function main(options: Options): Promise<void> {
       gaps.set(name, [...(gaps.get(name) ?? []), ...found.gaps]);
       wrong += found.problems.length;
       const seconds = found.gaps.map((ms) => (ms / 1000).toFixed(1)).join(' ');
-      note(`${round + 1}. ${name}: ${seconds} s without writes${found.problems.join('')}`);
+      note(`${round + 1}. ${name}: ${seconds} s of write downtime${found.problems.join('')}`);
     }
     for (const cluster of clusters) await cluster.ready();
   } catch (error) {
     wrong += 1;
-    note(`WRONG: ${messageOf(error)}`);
+    note(`FAILED: ${messageOf(error)}`);
   } finally {
     for (const cluster of clusters) await cluster.stopWriters();
     await deployment.lab.repair();
@@ -136,10 +136,8 @@ async function main(options: Options): Promise<void> {
     const { n = 0, median = NaN, min = NaN, max = NaN } = summarise(values) ?? {};
     return [name, String(n), ...[median, min, max].map((ms) => (ms / 1000).toFixed(1))];
   });
-  console.log(table(['fault', 'n', 'seconds without writes', 'least', 'most'], rows));
-  console.log(
-    wrong === 0 ? 'No row is missing, and never did two servers write.' : `${wrong} wrong`,
-  );
+  console.log(table(['fault', 'n', 'median write downtime (s)', 'min', 'max'], rows));
+  console.log(wrong === 0 ? 'No data loss or split-brain was detected.' : `${wrong} failures`);
   if (wrong > 0) process.exitCode = 1;
 }
 
@@ -175,8 +173,9 @@ async function oneRound(
   for (const { cluster } of all) {
     await cluster.ready();
     const [late, missing] = [lateWrites(cluster.acknowledged).length, await cluster.missing()];
-    if (late > 0) problems.push(`\n   WRONG: ${cluster.name}: two servers wrote, ${late} times`);
-    if (missing > 0) problems.push(`\n   WRONG: ${cluster.name}: ${missing} rows are missing`);
+    if (late > 0)
+      problems.push(`\n   FAILED: ${cluster.name}: split-brain affected ${late} writes`);
+    if (missing > 0) problems.push(`\n   FAILED: ${cluster.name}: ${missing} rows are missing`);
   }
   return { gaps, problems };
 }
