@@ -1,7 +1,7 @@
 /** Defines the commands with their arguments and options. `commands/` implements them. */
 import { FORMS } from './text/connection-forms';
 import { Argument, Command, Option } from 'commander';
-import { count, duration, format, names, role, seconds, since, size } from './arguments';
+import { count, format, names, role, seconds, since } from './arguments';
 import { backupsCommand } from './backups-command';
 import { describe } from './text/describe';
 import { version } from '../adapters/version';
@@ -10,16 +10,11 @@ import { fileCommands } from './file-commands';
 import { installationCommands } from './installation-commands';
 import { lazy } from './lazy';
 import { type CliPorts } from './ports';
-import { withTargetOptions } from './restore-target';
 import { type Shell } from './completion';
-import { type ArchiveOptions } from './commands/archive';
-import { type BackupOptions } from './commands/backup';
 import { type ConnectOptions } from './commands/connect';
 import { type DeleteOptions } from './commands/delete';
-import { type DrillOptions } from './commands/drill';
 import { type EventsOptions } from './commands/events';
 import { type FenceOptions } from './commands/fence';
-import { type LoadOptions } from './commands/load';
 import { type LogsOptions } from './commands/logs';
 import { type PasswordOptions } from './commands/password';
 import { type PromoteOptions } from './commands/promote';
@@ -27,10 +22,10 @@ import { type PsqlOptions } from './commands/psql';
 import { type RecloneOptions } from './commands/reclone';
 import { type ReportOptions } from './commands/report';
 import { type RestartOptions } from './commands/restart';
-import { type RestoreOptions } from './commands/restore';
 import { type SimulateOptions } from './commands/simulate';
 import { type StatusOptions } from './commands/status';
 import { type WhyOptions } from './commands/why';
+import { archiveCommands, restoreCommands } from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
 
 type Finished = (code: ExitCode) => void;
@@ -287,79 +282,6 @@ function maintenanceCommands(ports: CliPorts, finished: Finished): Command[] {
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: RecloneOptions) => {
         finished(await lazy.reclone().run(ports, cluster, server, options));
-      }),
-  ];
-}
-
-// ── archives and backups ─────────────────────────────────────────────────────────────────────
-
-function archiveCommands(ports: CliPorts, finished: Finished): Command[] {
-  return [
-    describe('archive')
-      .addArgument(new Argument('<ACTION>', 'pause or resume').choices(['pause', 'resume']))
-      .argument('<CLUSTER>', 'name of the cluster')
-      .option('--server <SERVER>', 'pause or resume archiving only on this server')
-      .addOption(
-        new Option('--for <DURATION>', 'duration of the pause, at most 24h')
-          .argParser(duration)
-          .default(30 * 60_000, '30m'),
-      )
-      .action(async (action: 'pause' | 'resume', cluster: string, options: ArchiveOptions) => {
-        finished(await lazy.archive()[action](ports, cluster, options));
-      }),
-    describe('backup')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .option('--server <SERVER>', 'server to take the backup on')
-      .addOption(
-        new Option(
-          '--method <METHOD>',
-          'base: pg_basebackup; dump: pg_dump of every database; snapshot: file system snapshot',
-        )
-          .choices(['base', 'dump', 'snapshot'])
-          .default('base'),
-      )
-      .option('--incremental', "back up only the changes since the server's last backup")
-      .option('--plain', 'store an uncompressed copy of the data directory')
-      .option('--max-rate <SIZE>', 'maximum read rate per second, such as 50MB', size)
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
-      .option('--cancel', 'cancel the running backup')
-      .action(async (cluster: string, options: BackupOptions) => {
-        finished(await lazy.backup().backup(ports, cluster, options));
-      }),
-    describe('drill')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .option('--server <SERVER>', 'server to run the restore drill on')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
-      .option('--remote', 'restore from the off-site store, as if all nodes were lost')
-      .option('--cancel', 'cancel the running restore drill')
-      .action(async (cluster: string, options: DrillOptions) => {
-        finished(await lazy.drill().run(ports, cluster, options));
-      }),
-  ];
-}
-
-function restoreCommands(ports: CliPorts, finished: Finished): Command[] {
-  return [
-    withTargetOptions(describe('restore').argument('<CLUSTER>', 'name of the cluster'))
-      .option('--accept', 'keep the restored data')
-      .option('--undo', 'discard the restored data and return to the previous data')
-      .option('--preview', 'restore a temporary copy for inspection without changing the cluster')
-      .option('--server <SERVER>', 'with --preview: server to create the copy on')
-      .option('--end-preview', 'delete the preview')
-      .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
-      .action(async (cluster: string, options: RestoreOptions) => {
-        finished(await lazy.restore().restore(ports, cluster, options));
-      }),
-    describe('load')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<BACKUP>', 'ID of the dump; see pgswarm backups')
-      .option('--database <NAME>', 'database to load; default: spec.postgres.database')
-      .option('--replace', 'replace an existing database')
-      .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
-      .action(async (cluster: string, backup: string, options: LoadOptions) => {
-        finished(await lazy.load().run(ports, cluster, backup, options));
       }),
   ];
 }
