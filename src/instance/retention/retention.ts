@@ -257,7 +257,7 @@ const isKept = ({ verdict }: BackupVerdict): boolean => verdict === 'keep';
 
 const staying = ({ id, because }: BackupVerdict): readonly [string, string] => [
   id,
-  `kept because ${because}`,
+  `kept: ${because}`,
 ];
 
 const going =
