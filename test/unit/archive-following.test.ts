@@ -11,7 +11,7 @@ import { begunSegments, openFolder } from '../../src/instance/archive/open-segme
 const segmentBytes = 1024 ** 2;
 const HISTORY = '1\t0/100100\tno recovery target specified\n';
 
-describe('archiving the WAL that a server is writing', () => {
+describe('open segment archiving', () => {
   let root: string;
   let store: ArchiveStore;
   let following: Following;

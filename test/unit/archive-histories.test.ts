@@ -1,4 +1,4 @@
-/** Histories of timelines: what is known of them, and what PostgreSQL finds when it asks. */
+/** Tests the timeline history cache and the history files that it provides to PostgreSQL. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { KnownHistories } from '../../src/instance/archive/histories';
 const FILE = { kind: 'history', timeline: 2 } as const;
 const TEXT = '1\t0/5000000\tno recovery target specified\n';
 
-describe('the histories of timelines', () => {
+describe('the timeline history cache', () => {
   let root: string;
   let socket: string;
   let path: string;
@@ -32,7 +32,7 @@ describe('the histories of timelines', () => {
   const given = (): string =>
     readFileSync(join(historiesFolder(socket), '00000002.history'), 'utf8');
 
-  it('are known only when PostgreSQL has them, too, so that they are written at the next look', async () => {
+  it("caches a history only after writing PostgreSQL's copy, so that a failed write is retried", async () => {
     const failure = await histories.learn(FILE, path).catch(String);
     expect(failure).to.include('ENOENT');
     expect(histories.own).to.deep.equal({});
@@ -42,7 +42,7 @@ describe('the histories of timelines', () => {
     expect(Object.keys(histories.own)).to.deep.equal(['2']);
   });
 
-  it('can be learned by several at once', async () => {
+  it('supports concurrent loads of the same file', async () => {
     mkdirSync(historiesFolder(socket));
     await Promise.all([1, 2, 3].map(async () => await histories.learn(FILE, path)));
     expect(given()).to.equal(TEXT);

@@ -1,4 +1,4 @@
-/** The archive of a server, filled from a peer's: all that it lacks, and nothing that retention has removed. */
+/** Archive repair must fetch all missing files from a peer, except those that retention deleted. */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,12 +21,12 @@ const LAST = 9;
 const segment = (number: number): string =>
   nameOfSegment({ timeline: 1, number }, DATABASE.segmentBytes);
 
-describe('the repair of an archive', () => {
+describe('archive repair', () => {
   let root: string;
   let archive: Archive;
   const fetched: string[] = [];
 
-  /** It has all segments up to the last one. */
+  /** A peer that has every segment up to `LAST`. */
   const peer: Pick<PeerClient, 'holdingsOf' | 'openArchived'> = {
     holdingsOf: () => Promise.resolve({ ...DATABASE, ranges: ranges([1, 0, LAST]), histories: {} }),
     openArchived: (_, { file }) => {
@@ -70,7 +70,7 @@ describe('the repair of an archive', () => {
   const from = (first: number): readonly string[] =>
     Array.from({ length: LAST - first + 1 }, (_, index) => segment(first + index));
 
-  /** Twice: what is lacking for the first time may be on its way. */
+  /** Repeats the repair, because a segment is fetched only after it is missing in two passes. */
   async function lookAfter(until: () => boolean | Promise<boolean>): Promise<void> {
     await eventually(async () => {
       await archive.repair(new AbortController().signal);
@@ -78,13 +78,15 @@ describe('the repair of an archive', () => {
     });
   }
 
-  /** As the archive itself knows: a file has its name a moment before it counts. */
+  /**
+   * Checks the catalogue instead of the disk, because a file is renamed before it is catalogued.
+   */
   const isWhole = async (): Promise<boolean> => {
     const here = await archive.retained();
     return isDeepStrictEqual(here?.inventory, ranges([1, 0, LAST]));
   };
 
-  it('waits until it is known what is to be kept', async () => {
+  it('fetches no segments until the retention limits are known', async () => {
     let looks = 0;
     const { holdingsOf } = peer;
     peer.holdingsOf = async (name) => {
@@ -98,7 +100,7 @@ describe('the repair of an archive', () => {
     peer.holdingsOf = holdingsOf;
   });
 
-  it('leaves the volume alone while archiving is paused', async () => {
+  it('fetches nothing while archiving is paused', async () => {
     let looks = 0;
     const { holdingsOf } = peer;
     peer.holdingsOf = async (name) => {
@@ -114,7 +116,7 @@ describe('the repair of an archive', () => {
     peer.holdingsOf = holdingsOf;
   });
 
-  describe('with a second peer that does not answer', () => {
+  describe('with a second peer that is unreachable', () => {
     const { holdingsOf } = peer;
     afterEach(() => (peer.holdingsOf = holdingsOf));
 
@@ -155,13 +157,13 @@ describe('the repair of an archive', () => {
     expect(archive.damaged()).to.deep.equal([]);
   });
 
-  it('brings nothing back that was thrown away', async () => {
+  it('does not fetch segments that retention deleted', async () => {
     archive.keepFrom([]);
     await lookAfter(isWhole);
     const floors = [{ timeline: 1, below: 6, because: 'a test' }];
     archive.keepFrom(floors);
     const here = await archive.retained();
-    if (here === null) throw new Error('it is not known what is here');
+    if (here === null) throw new Error('the archive inventory is unavailable');
     const { signal } = new AbortController();
     const foreign = { ...here, systemIdentifier: '1' };
     expect(await archive.discard(foreign, floors, signal)).to.equal(0);

@@ -1,4 +1,4 @@
-/** What PostgreSQL's commands are answered: by the archiver, by the restorer, over the socket. */
+/** Tests how the archiver, the restorer and the WAL socket respond to PostgreSQL. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -32,7 +32,7 @@ const file = (name: string): WalFile => parseWalFile(name)!;
 const segmentName = (number: number): string => `00000001000000000000000${number}`;
 const HISTORY = '00000002.history';
 
-/** A result that the test gives when it wants to. */
+/** A promise that the test settles explicitly. */
 class Later<T> {
   readonly promise: Promise<T>;
   give!: (value: T) => void;
@@ -44,12 +44,12 @@ class Later<T> {
 
 async function until(isSo: () => boolean): Promise<void> {
   for (let turns = 0; !isSo(); turns += 1) {
-    if (turns > 20_000) throw new Error(`did not happen: ${String(isSo)}`);
+    if (turns > 20_000) throw new Error(`timed out waiting for: ${String(isSo)}`);
     await turn();
   }
 }
 
-describe('the answers to archive_command and restore_command', () => {
+describe('archive_command and restore_command', () => {
   let place: string;
   const sandbox = createSandbox();
   beforeEach(async () => (place = await mkdtemp(join(MEMORY, 'pgswarm-answers-'))));
@@ -59,7 +59,7 @@ describe('the answers to archive_command and restore_command', () => {
   });
 
   describe('the archiver', () => {
-    /** Puts that have begun, and not ended. */
+    /** The pending `put` calls, by file name. */
     let puts: Map<string, Later<'stored'>>;
     let begun: string[];
     let lines: string[];
@@ -96,7 +96,7 @@ describe('the answers to archive_command and restore_command', () => {
     const ask = async (name: string): Promise<WalAnswer> =>
       await archiver.archive(file(name), join(place, name));
 
-    it('stores the next ones while one is stored: two at once, in order, histories first', async () => {
+    it('archives ready files ahead of their requests, two at a time, with history files first', async () => {
       await makeReady(segmentName(3), segmentName(1), segmentName(2), segmentName(4), HISTORY);
       await makeReady('not-a-file');
       const asked = ask(segmentName(1));
@@ -111,14 +111,14 @@ describe('the answers to archive_command and restore_command', () => {
       puts.get(segmentName(1))!.give('stored');
       expect(await asked).to.deep.equal(DONE);
       await markDone(segmentName(1));
-      // It is there: nothing is begun for it.
+      // This segment was archived ahead of its request, so it is not stored again.
       expect(await ask(segmentName(2))).to.deep.equal(DONE);
       expect(begun.filter((name) => name === segmentName(2))).to.have.length(1);
       expect(archiver.state).to.deep.include({ waiting: 3, failure: null });
       expect(archiver.state.lastArchived!.file).to.equal(segmentName(2));
     });
 
-    it('does not go on and on: what is stored ahead has a bound', async () => {
+    it('limits the number of files that are archived ahead', async () => {
       const names = Array.from(
         { length: 40 },
         (_, n) => `0000000100000000000000${n.toString(16).toUpperCase().padStart(2, '0')}`,
@@ -135,7 +135,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(begun).to.have.length(16);
     });
 
-    it('does not store again what is answered and not marked yet', async () => {
+    it('does not archive an acknowledged file again before PostgreSQL marks it as done', async () => {
       await makeReady(segmentName(1));
       const asked = ask(segmentName(1));
       await until(() => begun.length === 1);
@@ -145,12 +145,13 @@ describe('the answers to archive_command and restore_command', () => {
       void ask(segmentName(2));
       await until(() => begun.length === 3);
       expect(begun).to.deep.equal([segmentName(1), segmentName(2), segmentName(3)]);
-      // Asked for once more, because PostgreSQL was killed before it had marked it: compared again.
+      // PostgreSQL repeats the request if it was killed before marking the file, so compare it
+      // again.
       void ask(segmentName(1));
       await until(() => begun.length === 4);
     });
 
-    it('tells PostgreSQL to leave at once, whatever is under way', async () => {
+    it("tells PostgreSQL's archiver to exit at shutdown without waiting for pending writes", async () => {
       await makeReady(segmentName(1), segmentName(2));
       const asked = ask(segmentName(1));
       await until(() => begun.length === 2);
@@ -162,14 +163,14 @@ describe('the answers to archive_command and restore_command', () => {
       await turn();
       expect(archiver.state.lastArchived).to.equal(null);
       archiver.stopping(false);
-      // `pg_wal` may be another one: what was stored before is compared.
+      // `pg_wal` may have been replaced, so previously stored files are compared again.
       const again = ask(segmentName(1));
       expect(begun.filter((name) => name === segmentName(1))).to.have.length(2);
       puts.get(segmentName(1))!.give('stored');
       expect(await again).to.deep.equal(DONE);
     });
 
-    it('says once why it fails, for as long as it is the same, and that it works again', async () => {
+    it('logs each failure reason once, and logs the recovery', async () => {
       const fail = async (code: string): Promise<WalAnswer> => {
         const asked = ask(segmentName(1));
         puts.get(segmentName(1))!.fail(new OperatingError('transient', code, `${code}!`));
@@ -187,10 +188,14 @@ describe('the answers to archive_command and restore_command', () => {
       puts.get(segmentName(1))!.give('stored');
       expect(await asked).to.deep.equal(DONE);
       expect(archiver.state.failure).to.equal(null);
-      expect(lines).to.deep.equal(['Archiving fails', 'Archiving fails', 'Archiving works again']);
+      expect(lines).to.deep.equal([
+        'WAL archiving failed',
+        'WAL archiving failed',
+        'WAL archiving recovered',
+      ]);
     });
 
-    it('tries again when it is asked what has failed ahead of time', async () => {
+    it('retries a failed background job when PostgreSQL requests the file', async () => {
       await makeReady(segmentName(1), segmentName(2));
       void ask(segmentName(1));
       await until(() => begun.length === 2);
@@ -202,7 +207,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(await asked).to.deep.equal(DONE);
     });
 
-    it('pauses for a bounded time', async () => {
+    it('limits the duration of a pause', async () => {
       const clock = sandbox.useFakeTimers({ toFake: ['performance', 'Date'] });
       expect(archiver.pause(10 * ARCHIVE_PAUSE_MAX_MS)).to.equal(ARCHIVE_PAUSE_MAX_MS);
       archiver.pause(90_000);
@@ -220,7 +225,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(archiver.state.pausedForMs).to.equal(null);
     });
 
-    it('leaves the processors to a change of role, for a bounded time', async () => {
+    it('defers archiving during a role change for a limited time', async () => {
       const clock = sandbox.useFakeTimers({
         toFake: ['performance', 'setTimeout', 'clearTimeout'],
       });
@@ -241,7 +246,7 @@ describe('the answers to archive_command and restore_command', () => {
       archiver.stopping(true);
       expect(await leaving).to.deep.equal(LEAVE);
       archiver.stopping(false);
-      // One that never ends must not fill the data volume.
+      // A role change that never completes must not fill the data volume.
       void ask(segmentName(2));
       for (let seconds = 0; seconds < 6; seconds += 1) {
         archiver.makeRoom('changing');
@@ -250,7 +255,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(begun).to.deep.equal([segmentName(1), segmentName(2)]);
     });
 
-    it('leaves the processors to the change itself, however long its CHECKPOINT has taken', async () => {
+    it('defers archiving during a role change even after a long CHECKPOINT', async () => {
       const clock = sandbox.useFakeTimers({
         toFake: ['performance', 'setTimeout', 'clearTimeout'],
       });
@@ -263,7 +268,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(archiver.isQuiet).to.equal(true);
     });
 
-    it('counts what waits, and from that how much is written, even if nothing is archived', async () => {
+    it('derives the WAL rate from the backlog even if nothing is archived', async () => {
       const clock = sandbox.useFakeTimers({ toFake: ['performance', 'Date'] });
       await makeReady(segmentName(1));
       expect(await archiver.countWaiting()).to.equal(1);
@@ -279,14 +284,14 @@ describe('the answers to archive_command and restore_command', () => {
     });
   });
 
-  it('the rate of WAL is that of the last minutes', () => {
+  it('estimates the WAL rate over the last few minutes', () => {
     const rate = new GrowthRate();
     for (let second = 0; second <= 1200; second += 1) {
       rate.note(second * 100 + Math.max(0, second - 600) * 900, second * 1000);
       if (second === 600) expect(rate.bytesPerSecond(600_000)).to.equal(100);
     }
     expect(rate.bytesPerSecond(1_200_000)).to.equal(1000);
-    // Nothing more: it goes down.
+    // The rate decreases when no more WAL is written.
     expect(rate.bytesPerSecond(1_500_000)).to.be.within(490, 510);
   });
 
@@ -354,7 +359,7 @@ describe('the answers to archive_command and restore_command', () => {
       }
     }
 
-    it('brings from the own archive, then from a peer, and says what nobody has', async () => {
+    it('tries the local archive, then the peers, and then reports the file as absent', async () => {
       own.set(segmentName(1), 'own 1');
       peers.set(HISTORY, 'history 2');
       expect(await restore(segmentName(1))).to.equal('own 1');
@@ -366,12 +371,12 @@ describe('the answers to archive_command and restore_command', () => {
       expect(asked).to.be.empty;
     });
 
-    it('never hands out what is not part of the history', async () => {
-      own.set('000000020000000000000001', 'of a timeline that was left');
+    it('never serves WAL from outside the timeline history', async () => {
+      own.set('000000020000000000000001', 'abandoned timeline');
       expect(await restore('000000020000000000000001')).to.equal('absent');
     });
 
-    it('brings the next four ahead, from wherever they are, and no more', async () => {
+    it('prefetches exactly four segments from the local archive or from peers', async () => {
       for (let n = 1; n <= 7; n += 1) (n % 2 ? own : peers).set(segmentName(n), `segment ${n}`);
       expect(await restore(segmentName(1))).to.equal('segment 1');
       await untilSpooled(...[2, 3, 4, 5].map(segmentName));
@@ -383,7 +388,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(await restore(segmentName(6))).to.equal('absent');
     });
 
-    it('asks once for what comes after the last one', async () => {
+    it('requests each segment past the end of WAL only once', async () => {
       own.set(segmentName(1), 'segment 1');
       await restore(segmentName(1));
       await until(() => asked.length > 0);
@@ -391,7 +396,7 @@ describe('the answers to archive_command and restore_command', () => {
       expect(asked).to.deep.equal([segmentName(2), segmentName(3)]);
     });
 
-    it('throws away what was brought ahead when another one is wanted', async () => {
+    it('discards prefetched segments that are no longer needed', async () => {
       for (let n = 1; n <= 9; n += 1) own.set(segmentName(n), `segment ${n}`);
       await restore(segmentName(1));
       await untilSpooled(...[2, 3, 4, 5].map(segmentName));
@@ -401,18 +406,18 @@ describe('the answers to archive_command and restore_command', () => {
       await untilSpooled();
     });
 
-    it('does not wait long for a peer that is silent when the file hardly exists', async () => {
+    it('uses a short peer timeout for history files', async () => {
       peerAnswer = async () => await new Promise(() => undefined);
       await expectQuick(1500, async () => {
         const waitedMs = await msOf(async () => {
-          expect(await restore(HISTORY)).to.match(/^later: .*silent/);
+          expect(await restore(HISTORY)).to.match(/^later: .*unreachable/);
         });
         expect(waitedMs).to.be.above(250);
         return waitedMs;
       });
     });
 
-    it('does not wait long for a silent peer when pg_wal has the segment, unless that is of no use', async () => {
+    it('uses a short peer timeout for the first request of a segment that is in pg_wal', async () => {
       peerAnswer = async () => await new Promise(() => undefined);
       await writeFile(join(place, segmentName(1)), 'whole');
       await expectQuick(1500, async () => await msOf(async () => await restore(segmentName(1))));
@@ -423,7 +428,7 @@ describe('the answers to archive_command and restore_command', () => {
       await again;
     });
 
-    it('waits for a peer in a recovery that ends where the WAL ends, whatever pg_wal has', async () => {
+    it('uses the full peer timeout during archive recovery, even if pg_wal has the segment', async () => {
       peerAnswer = async () => await new Promise(() => undefined);
       await writeFile(join(place, segmentName(1)), 'whole');
       const recovery = restore(segmentName(1), 'recover');
@@ -433,7 +438,7 @@ describe('the answers to archive_command and restore_command', () => {
       await recovery;
     });
 
-    it('gives up questions to peers when it is told to, or when nobody waits', async () => {
+    it('cancels peer requests on an abort or when the client disconnects', async () => {
       peerAnswer = async () => await new Promise(() => undefined);
       const first = restore(segmentName(1));
       await until(() => asked.length === 1);
@@ -446,14 +451,18 @@ describe('the answers to archive_command and restore_command', () => {
       expect(await second).to.match(/^later/);
     });
 
-    it('does not fill the log of a standby that asks again and again; a recovery hears it', async () => {
+    it('suppresses repeated errors for a standby, but not during archive recovery', async () => {
       peerAnswer = async () => await Promise.resolve('unreachable');
-      expect(await restore(segmentName(1))).to.match(/^later: it is not/);
+      expect(await restore(segmentName(1))).to.match(
+        /^later: the file is not in the local archive/,
+      );
       expect(await restore(segmentName(1))).to.equal('later: ');
-      expect(await restore(segmentName(1), 'recover')).to.match(/^later: it is not/);
+      expect(await restore(segmentName(1), 'recover')).to.match(
+        /^later: the file is not in the local archive/,
+      );
     });
 
-    it('does not call a file absent when the own archive cannot be read', async () => {
+    it('does not report a file as absent if the local archive is unreadable', async () => {
       storeFails = true;
       expect(await restore(segmentName(1), 'recover')).to.equal('later: gone!');
       peers.set(segmentName(1), 'from a peer');
@@ -461,7 +470,7 @@ describe('the answers to archive_command and restore_command', () => {
     });
   });
 
-  describe('the socket and its script', () => {
+  describe('the WAL socket and wal-command.sh', () => {
     const script = resolve(__dirname, '../../manifests/image/wal-command.sh');
     let socket: string;
     let server: Server | null = null;
@@ -500,7 +509,7 @@ describe('the answers to archive_command and restore_command', () => {
       return { status, words: words.trim() };
     }
 
-    it('asks with an absolute path, and ends well', async () => {
+    it('sends an absolute path and exits with status 0', async () => {
       expect(await run('archive')).to.deep.equal({ status: 0, words: '' });
       expect(await run('restore', HISTORY, '/some where/RECOVERYHISTORY')).to.include({
         status: 0,
@@ -523,7 +532,7 @@ describe('the answers to archive_command and restore_command', () => {
       ['recover', LEAVE, 130],
     ];
     for (const [verb, given, status] of rows) {
-      it(`ends with ${status} when ${verb} is answered: ${given.kind}`, async () => {
+      it(`exits with status ${status} if the response to ${verb} is ${given.kind}`, async () => {
         answer = async () => await Promise.resolve(given);
         const words =
           given.kind === 'later'
@@ -533,7 +542,7 @@ describe('the answers to archive_command and restore_command', () => {
       });
     }
 
-    it('ends with a status that breaks a recovery off when nobody answers, and only a recovery', async () => {
+    it('aborts only archive recovery if the instance manager is unreachable', async () => {
       server!.close();
       server = null;
       for (const [verb, status] of [
@@ -543,20 +552,22 @@ describe('the answers to archive_command and restore_command', () => {
       ] as const) {
         const end = await run(verb);
         expect(end.status).to.equal(status);
-        expect(end.words).to.include(`the instance manager does not answer at ${socket}`);
+        expect(end.words).to.include(
+          `could not get a response from the instance manager at ${socket}`,
+        );
       }
     });
 
-    it('does not pass on what is no name of a WAL file', async () => {
+    it('rejects invalid WAL file names', async () => {
       for (const name of ['../../etc/passwd', 'base', segmentName(1).toLowerCase() + 'x']) {
         const end = await run('archive', name);
         expect(end.status).to.equal(1);
-        expect(end.words).to.include('not understood');
+        expect(end.words).to.include('invalid request');
       }
       expect(heard).to.be.empty;
     });
 
-    it('tells the one who answers that nobody waits any more', async () => {
+    it('aborts the handler when the client disconnects', async () => {
       const isGone = new Later<void>();
       answer = async (_, gone) => {
         gone.addEventListener('abort', () => isGone.give());
@@ -571,7 +582,7 @@ describe('the answers to archive_command and restore_command', () => {
       await isGone.promise;
     });
 
-    it('takes the place of a socket that was left behind', async () => {
+    it('replaces a stale socket file', async () => {
       server!.close();
       await writeFile(socket, '');
       server = await openWalSocket(socket, async () => await Promise.resolve(DONE));

@@ -1,4 +1,4 @@
-/** A volume in trouble: said in words, nothing lost, and over when the trouble is. */
+/** Archive volume failures must be explained, lose no data, and clear when the volume recovers. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, promises as files } from 'node:fs';
@@ -16,7 +16,7 @@ import { unmount } from '../support/unmount';
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const SEGMENT_BYTES = 1024 * 1024;
 
-describe('an archive volume in trouble', () => {
+describe('archive volume failures', () => {
   let place: string;
   let volume: string;
   let isMounted = false;
@@ -34,13 +34,13 @@ describe('an archive volume in trouble', () => {
     await rm(place, { recursive: true });
   });
 
-  /** A file system of its own; needs root. */
+  /** Mounts a separate file system, which requires root. */
   function mount(options: string): boolean {
     try {
       execFileSync('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', volume], { stdio: 'pipe' });
       isMounted = true;
     } catch {
-      console.log('    skipped: a file system cannot be mounted here');
+      console.log('    skipped: could not mount a file system');
     }
     return isMounted;
   }
@@ -52,7 +52,7 @@ describe('an archive volume in trouble', () => {
       ...{ volume, systemIdentifier: '7', segmentBytes: SEGMENT_BYTES, compression },
       mayDiffer: () => false,
       onCorrupt: (_, because) => {
-        throw new Error(`nothing is corrupt here: ${because}`);
+        throw new Error(`unexpected corruption: ${because}`);
       },
     });
 
@@ -65,7 +65,7 @@ describe('an archive volume in trouble', () => {
     return path;
   }
 
-  /** Stores until it does not work any more. */
+  /** Stores segments until a write fails. */
   async function fill(store: ArchiveStore, path: string): Promise<readonly WalFile[]> {
     for (const [index, file] of segments.entries()) {
       const isStored = await store.put(file, path).then(
@@ -74,11 +74,11 @@ describe('an archive volume in trouble', () => {
       );
       if (!isStored) return segments.slice(0, index);
     }
-    throw new Error('it was never full');
+    throw new Error('the volume did not fill up');
   }
 
   for (const compression of ['none', 'zstd'] as const) {
-    it(`is full: ${compression}`, async function () {
+    it(`reports a full volume and recovers (compression: ${compression})`, async function () {
       if (!(await availableCompressions()).includes(compression)) this.skip();
       if (!mount('size=2500k')) this.skip();
       const store = newStore(compression);
@@ -88,17 +88,19 @@ describe('an archive volume in trouble', () => {
       const next = segments[stored.length]!;
       const failure = await failureOf(store.put(next, path));
       expect(failure.code).to.equal('ArchiveVolumeFull');
-      expect(failure.message).to.include('its volume is full').and.to.include('PostgreSQL keeps');
+      expect(failure.message)
+        .to.include('the archive volume is full')
+        .and.to.include('PostgreSQL retains');
       expect(await readdir(join(store.directory, 'incoming'))).to.be.empty;
       expect(store.has(next)).to.equal(false);
-      // What is there can still be read, and it goes on by itself.
+      // Existing files remain readable, and archiving resumes once space is available.
       expect(await store.get(stored[0]!, join(place, 'back'))).to.equal(true);
       remount('size=6m');
       expect(await store.put(next, path)).to.equal('stored');
     });
   }
 
-  it('is read-only', async function () {
+  it('reports a read-only volume and still serves its files', async function () {
     if (!mount('size=8m')) this.skip();
     const path = await handOver();
     const [one, two] = segments as [WalFile, WalFile];
@@ -113,7 +115,7 @@ describe('an archive volume in trouble', () => {
     expect(await store.put(two, path)).to.equal('stored');
   });
 
-  it('has disappeared, and comes back', async () => {
+  it('reports a missing volume and recovers when it reappears', async () => {
     const store = newStore();
     const path = await handOver();
     const [one, two, three] = segments as [WalFile, WalFile, WalFile];
@@ -125,13 +127,13 @@ describe('an archive volume in trouble', () => {
     for (const attempt of [put, put, get]) {
       const failure = await failureOf(attempt());
       expect(failure.code).to.equal('ArchiveVolumeGone');
-      expect(failure.message).to.include('Was the volume unmounted');
+      expect(failure.message).to.include('The volume may have been unmounted');
     }
-    // Nothing is written where the volume was: that would be another disk.
+    // Nothing may be written to the empty mount point, which is on a different disk.
     expect(await readdir(volume)).to.be.empty;
     await rename(elsewhere, store.directory);
     expect(await store.put(two, path)).to.equal('stored');
-    // What had been brought meanwhile is known.
+    // Files that were added in the meantime are found by the rescan.
     await newStore().put(three, path);
     await rename(store.directory, elsewhere);
     await failureOf(store.put(three, path));
@@ -148,7 +150,7 @@ describe('an archive volume in trouble', () => {
     { errno: 'EIO', call: 'read', code: 'WalFileUnreadable' },
   ] as const;
   for (const { errno, call, code } of injected) {
-    it(`answers ${errno} of ${call} with ${code}, and leaves nothing behind`, async () => {
+    it(`reports ${errno} from ${call} as ${code} and leaves no temporary file`, async () => {
       const store = newStore();
       const path = await handOver();
       const [one, two] = segments as [WalFile, WalFile];
@@ -161,7 +163,7 @@ describe('an archive volume in trouble', () => {
     });
   }
 
-  it('cannot be read: the words are not those of the data volume', async () => {
+  it('distinguishes archive read errors from write errors at the destination', async () => {
     const store = newStore();
     const path = await handOver();
     await store.put(segments[0]!, path);
@@ -174,7 +176,7 @@ describe('an archive volume in trouble', () => {
     expect(store.has(segments[0]!)).to.equal(true);
   });
 
-  it('says which file PostgreSQL has not handed over', async () => {
+  it('reports a missing source file as unreadable', async () => {
     const failure = await failureOf(newStore().put(segments[0]!, join(place, 'not-there')));
     expect(failure.code).to.equal('WalFileUnreadable');
   });

@@ -1,6 +1,6 @@
 /**
- * The archive's promise: what it has said to have stored is there, whole, and what is not whole is
- * never taken for it, whatever the moment at which everything ended.
+ * After a crash at any point, every acknowledged file must be complete, and no incomplete file may
+ * be treated as archived.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -45,7 +45,7 @@ describe('the archive store', () => {
       onCorrupt: (stored, because) => corrupt.push(`${renderStoredFile(stored)}: ${because}`),
     });
 
-  /** As WAL is: half of it compresses well. */
+  /** Creates a segment of which half compresses well, like real WAL. */
   const segment = (): Buffer =>
     Buffer.concat([randomBytes(SEGMENT_BYTES / 2), Buffer.alloc(SEGMENT_BYTES / 2)]);
 
@@ -62,7 +62,7 @@ describe('the archive store', () => {
       .map(({ name }) => name);
 
   for (const compression of ['none', 'gzip', 'lz4', 'zstd'] as const) {
-    it(`gives back what it was given: ${compression}`, async function () {
+    it(`returns a stored file unchanged (compression: ${compression})`, async function () {
       if (!(await availableCompressions()).includes(compression)) this.skip();
       const bytes = segment();
       const store = newStore(compression);
@@ -107,13 +107,13 @@ describe('the archive store', () => {
     expect(later.locate(file(NAME))!.path).to.satisfy(existsSync);
   });
 
-  it('says success to the same bytes, and writes nothing', async () => {
+  it('accepts an identical file without rewriting it', async () => {
     const bytes = segment();
     const path = await handOver(NAME, bytes);
     expect(await newStore('gzip').put(file(NAME), path)).to.equal('stored');
     const steps = new FileSteps();
     try {
-      // Of another compression, and by a process that does not remember.
+      // A new store with a different compression method must also recognize the file.
       expect(await newStore('none').put(file(NAME), path)).to.equal('present');
     } finally {
       await steps.restore();
@@ -122,7 +122,7 @@ describe('the archive store', () => {
     expect(await storedNames()).to.deep.equal([`${NAME}-${hashOf(bytes)}.gz`]);
   });
 
-  it('stores other bytes once a person has moved the wrong file away, as the words advise', async () => {
+  it('accepts a conflicting file after the user has removed the archived version', async () => {
     const store = newStore();
     await store.put(file(NAME), await handOver('one', segment()));
     const other = await handOver('other', segment());
@@ -131,7 +131,7 @@ describe('the archive store', () => {
     expect(await store.put(file(NAME), other)).to.equal('stored');
   });
 
-  it('keeps both where one server may rightly have two', async () => {
+  it('keeps both versions of a file that may legitimately differ', async () => {
     const store = newStore();
     const partial = file(`${NAME}.partial`);
     expect(await store.put(partial, await handOver('one', segment()))).to.equal('stored');
@@ -139,18 +139,18 @@ describe('the archive store', () => {
     expect(await storedNames()).to.have.length(2);
   });
 
-  it('refuses other bytes under the same name, and says what to do', async () => {
+  it('rejects different contents under the same name, with a hint', async () => {
     const [one, other] = [segment(), segment()];
     const store = newStore();
     await store.put(file(NAME), await handOver(NAME, one));
     const failure = await failureOf(store.put(file(NAME), await handOver('other', other)));
     expect(failure).to.include({ kind: 'refused', code: 'ArchiveConflict' });
     expect(failure.message).to.include(hashOf(one)).and.to.include(hashOf(other));
-    expect(failure.message).to.include('find out which of them belongs to this cluster');
+    expect(failure.message).to.include('Determine which server belongs to this cluster');
     expect(await storedNames()).to.deep.equal([`${NAME}-${hashOf(one)}`]);
   });
 
-  it('stores once what is handed over twice at the same time', async () => {
+  it('stores a file once if it is submitted twice concurrently', async () => {
     const path = await handOver(NAME, segment());
     const store = newStore();
     const both = [store.put(file(NAME), path), store.put(file(NAME), path)];
@@ -158,7 +158,7 @@ describe('the archive store', () => {
     expect(await storedNames()).to.have.length(1);
   });
 
-  it('stores again what somebody has deleted behind its back', async () => {
+  it('stores a file again after it was deleted externally', async () => {
     const path = await handOver(NAME, segment());
     const store = newStore();
     await store.put(file(NAME), path);
@@ -170,7 +170,7 @@ describe('the archive store', () => {
     expect(store.has(file(NAME))).to.equal(false);
   });
 
-  it('deletes what it is told to delete', async () => {
+  it('removes files idempotently', async () => {
     const store = newStore();
     await store.put(file(NAME), await handOver(NAME, segment()));
     await store.remove(file(NAME));
@@ -181,23 +181,23 @@ describe('the archive store', () => {
     expect(await readdir(inside('wal'))).to.be.empty;
   });
 
-  it('knows how much room there is', async () => {
+  it('reports the free disk space', async () => {
     const store = newStore();
     await store.open();
     const { freeBytes, totalBytes } = await store.space();
     expect(freeBytes).to.be.above(0).and.at.most(totalBytes);
   });
 
-  describe('a file that is not what its name says', () => {
+  describe('a corrupt file', () => {
     const rows = [
-      { name: 'one byte is another', compression: 'none', at: 1000 },
-      { name: 'one byte is another', compression: 'zstd', at: 1000 },
-      { name: 'the end is missing', compression: 'none', at: null },
-      { name: 'the end is missing', compression: 'lz4', at: null },
-      { name: 'the end is missing', compression: 'gzip', at: null },
+      { name: 'a changed byte', compression: 'none', at: 1000 },
+      { name: 'a changed byte', compression: 'zstd', at: 1000 },
+      { name: 'truncated', compression: 'none', at: null },
+      { name: 'truncated', compression: 'lz4', at: null },
+      { name: 'truncated', compression: 'gzip', at: null },
     ] as const;
     for (const { name, compression, at } of rows) {
-      it(`is put aside, and counts as missing: ${name}, ${compression}`, async function () {
+      it(`is quarantined and treated as missing: ${name}, ${compression}`, async function () {
         if (!(await availableCompressions()).includes(compression)) this.skip();
         const path = await handOver(NAME, segment());
         const store = newStore(compression);
@@ -213,13 +213,13 @@ describe('the archive store', () => {
         expect(corrupt).to.have.length(1);
         expect(await readdir(inside('corrupt'))).to.have.length(1);
         expect(store.has(file(NAME))).to.equal(false);
-        // The next who has it may bring it again.
+        // An intact copy can be archived afterwards.
         expect(await store.put(file(NAME), path)).to.equal('stored');
         expect(await store.get(file(NAME), back)).to.equal(true);
       });
     }
 
-    it('is a segment of another size, too', async () => {
+    it('is detected by a wrong segment size', async () => {
       const store = newStore();
       await store.put(file(NAME), await handOver(NAME, segment().subarray(1)));
       expect(await store.get(file(NAME), join(place, 'back'))).to.equal(false);
@@ -227,7 +227,7 @@ describe('the archive store', () => {
     });
   });
 
-  it('makes a file durable before it is seen, and its name before it is said', async () => {
+  it('syncs a file before renaming it, and its directory before acknowledging it', async () => {
     const store = newStore();
     await store.put(file(NAME), await handOver(NAME, segment()));
     const next = '000000010000000000000008';
@@ -245,9 +245,9 @@ describe('the archive store', () => {
     );
   });
 
-  describe('killed at any step', () => {
+  describe('crash safety', () => {
     for (const moment of ['before', 'after'] as const) {
-      it(`of storing, ${moment} it: the file is whole or absent`, async () => {
+      it(`leaves the file complete or absent after a crash ${moment} any step of a write`, async () => {
         const bytes = segment();
         const path = await handOver(NAME, bytes);
         const outcomes = await atEveryStep(
@@ -266,11 +266,11 @@ describe('the archive store', () => {
             return isThere;
           },
         );
-        // Both must have been met, or the steps are not those of storing.
+        // Both outcomes must occur, or the crashes did not cover the write.
         expect(outcomes).to.include(true).and.to.include(false);
       });
 
-      it(`of reading, ${moment} it: the destination is whole or absent`, async () => {
+      it(`leaves the destination complete or absent after a crash ${moment} any step of a read`, async () => {
         const bytes = segment();
         await newStore().put(file(NAME), await handOver(NAME, bytes));
         const back = join(place, 'back');
@@ -294,7 +294,7 @@ describe('the archive store', () => {
       });
     }
 
-    /** A step that never ends is what a killed process has done last. */
+    /** Simulates a crash at each step by making that step hang forever. */
     async function atEveryStep(
       moment: 'before' | 'after',
       work: (store: ArchiveStore) => Promise<void>,
@@ -316,7 +316,7 @@ describe('the archive store', () => {
     }
   });
 
-  it('reads thousands of names in no time', async () => {
+  it('scans thousands of files quickly', async () => {
     for (let folder = 0; folder < 20; folder += 1) {
       const name = `00000001${folder.toString(16).toUpperCase().padStart(8, '0')}`;
       await mkdir(inside('wal', name), { recursive: true });

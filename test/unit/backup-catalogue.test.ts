@@ -1,4 +1,4 @@
-/** The catalogue of backups on a real file system, with backups that hold next to nothing. */
+/** Tests the backup catalogue on a real file system, using minimal backups. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { failureOf } from '../support/failure';
 
 const SYSTEM = '7575';
 
-describe('the catalogue of backups', () => {
+describe('the backup catalogue', () => {
   let volume: string;
   let catalogue: BackupCatalogue;
 
@@ -68,7 +68,7 @@ describe('the catalogue of backups', () => {
   const listed = async (): Promise<readonly string[]> =>
     (await catalogue.list()).backups.map(({ id }) => id);
 
-  it('has what was committed, with what was found when it was checked', async () => {
+  it('lists committed backups with their verification results', async () => {
     await put('b');
     await put('a');
     expect(await listed()).to.deep.equal(['a', 'b']);
@@ -78,7 +78,7 @@ describe('the catalogue of backups', () => {
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
   });
 
-  it('tells which one was taken here and never verified, and copies have no such note', async () => {
+  it('marks only locally taken backups as unverified, until they are verified', async () => {
     await catalogue.within('backup', 'a', async (directory) => {
       writeFileSync(join(directory, UNVERIFIED), '');
       await catalogue.commit(directory, describing('a', null), { directories: [], files: [] });
@@ -92,7 +92,7 @@ describe('the catalogue of backups', () => {
     expect(readdirSync(at('backups/a'))).not.to.include(UNVERIFIED);
   });
 
-  it('keeps nothing of work that fails', async () => {
+  it('removes the working directory after a failure', async () => {
     const failing = catalogue.within('backup', 'a', (directory) => {
       writeFileSync(join(directory, 'half'), 'x');
       return Promise.reject(new Error('oh'));
@@ -102,7 +102,7 @@ describe('the catalogue of backups', () => {
     expect(await catalogue.find('a')).to.equal(null);
   });
 
-  it('clears away what was cut short, and leaves the WAL archive its own', async () => {
+  it("removes incomplete backups at startup, but not the WAL archive's files", async () => {
     await put('a');
     for (const name of ['backup-b', 'copy-c', 'verify-a', 'restore-a', 'removed-d']) {
       mkdirSync(at('incoming', name, 'data'), { recursive: true });
@@ -113,7 +113,7 @@ describe('the catalogue of backups', () => {
     expect(await listed()).to.deep.equal(['a']);
   });
 
-  it('names what is broken, and still lists the others', async () => {
+  it('reports invalid backups and still lists the valid backups', async () => {
     for (const id of ['a', 'b', 'c', 'd', 'e']) await put(id);
     writeFileSync(at('backups/b/backup.json'), '{"id":');
     rmSync(at('backups/c/backup.json'));
@@ -123,20 +123,25 @@ describe('the catalogue of backups', () => {
     const { backups, broken } = await catalogue.list();
     expect(backups.map(({ id }) => id)).to.deep.equal(['a']);
     expect(broken).to.deep.equal([
-      { id: 'b', problem: 'backup.json: it is not JSON' },
+      { id: 'b', problem: 'backup.json: invalid JSON' },
       { id: 'c', problem: 'backup.json is missing' },
-      { id: 'd', problem: 'backup.json is that of x' },
-      { id: 'e', problem: 'it is of another database, 1' },
+      { id: 'd', problem: 'backup.json describes a different backup (x)' },
+      {
+        id: 'e',
+        problem: 'the backup belongs to a different database system (system identifier 1)',
+      },
     ]);
     expect((await failureOf(catalogue.get('b'))).code).to.equal('BackupBroken');
     await catalogue.remove('b');
     expect((await catalogue.list()).broken).to.have.length(3);
   });
 
-  it('removes none that is in use, or that others need', async () => {
+  it('refuses to remove a backup that is in use or has dependent backups', async () => {
     await put('a');
     await put('b', 'a');
-    expect((await failureOf(catalogue.remove('a'))).message).to.contain('b cannot be restored');
+    expect((await failureOf(catalogue.remove('a'))).message).to.contain(
+      'incremental backups depend on it (b)',
+    );
     const { chain, release } = await catalogue.leaseChain('b');
     expect(chain.map(({ backup }) => backup.id)).to.deep.equal(['a', 'b']);
     const second = await catalogue.lease('b');
@@ -151,7 +156,7 @@ describe('the catalogue of backups', () => {
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
   });
 
-  it('lends nothing that is on its way out', async () => {
+  it('does not lease a backup that is being removed', async () => {
     await put('a');
     const removing = catalogue.remove('a');
     const outcome = await catalogue.lease('a').then(
@@ -162,20 +167,22 @@ describe('the catalogue of backups', () => {
       () => true,
       () => false,
     );
-    // Either it was lent and is there, or it was removed and nobody has it.
+    // Exactly one of the lease and the removal must succeed.
     expect(isRemoved).to.equal(outcome === null);
     expect(await listed()).to.deep.equal(isRemoved ? [] : ['a']);
   });
 
-  it('lends no chain with a link missing, nor one without a beginning', async () => {
+  it('rejects a backup chain with a missing parent or a cycle', async () => {
     await put('b', 'a');
-    expect((await failureOf(catalogue.leaseChain('b'))).message).to.contain('no backup a');
+    expect((await failureOf(catalogue.leaseChain('b'))).message).to.contain(
+      'backup a does not exist',
+    );
     await put('c', 'd');
     await put('d', 'c');
-    expect((await failureOf(catalogue.leaseChain('d'))).message).to.contain('own ancestor');
+    expect((await failureOf(catalogue.leaseChain('d'))).message).to.contain('contains a cycle');
   });
 
-  it('takes no name that leads elsewhere', async () => {
+  it('rejects path traversal in backup IDs', async () => {
     for (const id of ['..', '../wal', 'a/b', '']) {
       expect((await failureOf(catalogue.get(id))).code, id).to.equal('BackupUnknown');
       expect((await failureOf(catalogue.remove(id))).code, id).to.equal('BackupUnknown');
@@ -187,7 +194,7 @@ describe('the catalogue of backups', () => {
     let own: BackupCatalogue;
     let copies: BackupCopies;
     let served: BackupCopies;
-    /** What the way between them does to a file. */
+    /** Simulates corruption or a failure during the transfer. */
     let spoil: (path: string, bytes: Buffer) => Buffer | Error;
     let asked: string[];
     let forged: ((list: StoredList) => unknown) | null;
@@ -224,7 +231,7 @@ describe('the catalogue of backups', () => {
       expect((await own.list()).backups).to.deep.equal([]);
     };
 
-    it('are the same, with empty directories and strange names', async () => {
+    it('are exact, including empty directories and unusual file names', async () => {
       await put('a');
       const verification = { at: '2026-11-21T19:00:00.000Z', problem: null };
       await catalogue.noteVerification('a', verification);
@@ -244,7 +251,7 @@ describe('the catalogue of backups', () => {
       await catalogue.remove('a');
     });
 
-    it('cost one look at the list of files, however many files there are', async () => {
+    it('read the file list only once', async () => {
       await put('a');
       const open = async (path: string): Promise<string> => {
         const opened = await new BackupCopies(catalogue, { listFiles: ask, openFile: ask }).open(
@@ -253,14 +260,14 @@ describe('the catalogue of backups', () => {
         );
         return opened === null ? 'none' : await text(opened.stream);
       };
-      const ask = (): never => expect.fail('nobody is asked');
+      const ask = (): never => expect.fail('unexpected peer request');
       const first = await open('data/PG_VERSION');
       writeFileSync(at('backups/a/files.json'), 'read again');
       expect(await open('data/PG_VERSION')).to.equal(first);
       expect(await open('data/unknown')).to.equal('none');
     });
 
-    it('are asked for again when a connection breaks, not for ever', async () => {
+    it('are retried a limited number of times after connection errors', async () => {
       await put('a');
       let failures = 2;
       spoil = (path, bytes) =>
@@ -272,7 +279,7 @@ describe('the catalogue of backups', () => {
       await nothingIsLeft();
     });
 
-    it('are refused when anything came otherwise than it was written', async () => {
+    it('are rejected if any file is corrupt', async () => {
       await put('a');
       const changes: readonly ((bytes: Buffer) => Buffer)[] = [
         (bytes) => bytes.subarray(0, -1),
@@ -287,27 +294,27 @@ describe('the catalogue of backups', () => {
           await nothingIsLeft();
         }
       }
-      // What has changed on the peer's own disk since is no better.
+      // Corruption on the peer's disk is detected too.
       writeFileSync(at('backups/a/data/PG_VERSION'), 'Seventeen');
       spoil = (_, bytes) => bytes;
       const failure = await failureOf(copies.pull({ peer: 'pg1', id: 'a', signal }));
-      expect(failure.message).to.contain('PG_VERSION came as something else');
+      expect(failure.message).to.contain('PG_VERSION does not match its recorded size or checksum');
       await nothingIsLeft();
     });
 
-    it('believe no list that leads elsewhere', async () => {
+    it('reject path traversal in the file list', async () => {
       await put('a');
       forged = ({ directories, files }) => ({
         directories,
         files: files.map((file) => ({ ...file, path: `../${file.path}` })),
       });
       const failure = await failureOf(copies.pull({ peer: 'pg1', id: 'a', signal }));
-      expect(failure.message).to.contain('outside of the backup');
+      expect(failure.message).to.contain('outside the backup directory');
       expect(asked).to.deep.equal([]);
       await nothingIsLeft();
     });
 
-    it('need their parent first', async () => {
+    it('require the parent backup to be copied first', async () => {
       await put('a');
       await put('b', 'a');
       const failure = await failureOf(copies.pull({ peer: 'pg1', id: 'b', signal }));
@@ -317,7 +324,7 @@ describe('the catalogue of backups', () => {
       await copies.pull({ peer: 'pg1', id: 'b', signal });
     });
 
-    it('are called off', async () => {
+    it('can be cancelled', async () => {
       await put('a');
       const ended = new AbortController();
       spoil = (path, bytes) => {
@@ -329,7 +336,7 @@ describe('the catalogue of backups', () => {
       await nothingIsLeft();
     });
 
-    it('are made one at a time', async () => {
+    it('run one at a time', async () => {
       await put('a');
       await put('b');
       await Promise.all(['a', 'b'].map((id) => copies.pull({ peer: 'pg1', id, signal })));
@@ -337,7 +344,7 @@ describe('the catalogue of backups', () => {
       expect(asked.slice(first + 1)).to.have.length(first - 1);
     });
 
-    it('are served from inside the backup only', async () => {
+    it('never expose files outside the backup', async () => {
       await put('a');
       symlinkSync('/etc', at('backups/a/data/etc'));
       rmSync(at('backups/a/data/PG_VERSION'));

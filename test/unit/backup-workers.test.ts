@@ -257,7 +257,7 @@ describe('backup workers', () => {
       await until(() => expect(damage(peer)).to.equal(MISMATCH));
     });
 
-    it('do not condemn an intact copy after a cancellation or a false suspicion', async () => {
+    it('do not mark an intact copy as damaged after a cancelled check or a false alarm', async () => {
       const result = await peer.backups.ensureIntact('a', AbortSignal.abort()).catch(String);
       expect(result).to.include('AbortError');
       expect(damage(peer)).to.equal(undefined);
@@ -294,7 +294,9 @@ describe('backup workers', () => {
     const options = { catalogue, binDirectory: '', machine: null as never, signal };
     writeFileSync(peer.path('a/data/99'), 'wrong');
     const spawn = sinon.spy(childProcess, 'spawn');
-    expect((await verifyBackup('a', options)).problem).to.equal('data/99 is not what was written');
+    expect((await verifyBackup('a', options)).problem).to.equal(
+      'data/99 does not match its checksum',
+    );
     expect(spawn.callCount).to.equal(2);
     rmSync(peer.path('a/data/7'));
     expect((await verifyBackup('a', options)).problem).to.include('data/7: No such file');
@@ -318,7 +320,9 @@ describe('a long file list', () => {
   });
 
   it('is rejected if it is incomplete or any entry is invalid', async () => {
-    expect(await parseFileList(text.slice(0, -500))).to.equal('it is not JSON');
-    expect(await parseFileList(text.replace('d5000/', '../'))).to.include('outside of the backup');
+    expect(await parseFileList(text.slice(0, -500))).to.equal('invalid JSON');
+    expect(await parseFileList(text.replace('d5000/', '../'))).to.include(
+      'outside the backup directory',
+    );
   });
 });

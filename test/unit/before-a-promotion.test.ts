@@ -1,4 +1,4 @@
-/** What is prepared while a promotion may come, and must be over after it. */
+/** Preparations for a promotion must be undone once the promotion has completed. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { Summaries } from '../../src/instance/postgres/summaries';
 const log = createLogger({ silent: true });
 const promote = async (): Promise<void> => await Promise.resolve();
 
-describe('before a promotion', () => {
+describe('promotion preparation', () => {
   describe('the WAL summarizer', () => {
     const PID = 4711;
     const sandbox = createSandbox();
@@ -37,7 +37,7 @@ describe('before a promotion', () => {
     });
     afterEach(() => sandbox.restore());
 
-    it('is kept awake, and left alone after the promotion', async () => {
+    it('is woken repeatedly until the promotion completes', async () => {
       await summaries.stayAwake(true);
       clock.tick(1000);
       expect(woken).to.equal(10);
@@ -47,7 +47,7 @@ describe('before a promotion', () => {
       expect(woken).to.equal(0);
     });
 
-    it('is left alone after a while: another process may have its number', async () => {
+    it('is no longer signalled after a timeout, because its PID may be reused', async () => {
       await summaries.stayAwake(true);
       clock.tick(10_500);
       woken = 0;
@@ -57,7 +57,7 @@ describe('before a promotion', () => {
   });
 
   describe('the archive', () => {
-    it('gives nothing to a standby that follows nobody, and everything after its promotion', async () => {
+    it('withholds WAL from a detached standby until it has been promoted', async () => {
       const folder = mkdtempSync(join(tmpdir(), 'pgswarm-'));
       const socket = join(folder, 'wal.sock');
       const archive = new Archive({

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { deriveSecrets, nextSecretText } from '../../src/adapters/keys';
 import { readClusterKeys } from '../../src/instance/cluster-keys';
 
-describe('the keys of a server', () => {
+describe('cluster keys', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgswarm-cluster-keys-'));
   after(() => rmSync(folder, { recursive: true }));
   const present = deriveSecrets(Buffer.alloc(32, 1), 'orders', 'uid');
@@ -18,14 +18,14 @@ describe('the keys of a server', () => {
     }
   });
 
-  it('are one set, whatever the operators say', async () => {
+  it('use the current set if no next set is mounted', async () => {
     const keys = await readClusterKeys(folder);
     expect(keys.controls).to.deep.equal([bytes(present)]);
     keys.use(true);
     expect(keys.replication).to.equal(present.replication);
   });
 
-  it('are two sets while they are changed, and the next one is used when the operators say so', async () => {
+  it('accept both sets during a rotation, and switch when the operator requests it', async () => {
     writeFileSync(join(folder, 'next'), nextSecretText(next));
     const [passfile, without] = [join(folder, 'passfile'), join(folder, 'passfile.stream')];
     const keys = await readClusterKeys(folder);
@@ -41,7 +41,7 @@ describe('the keys of a server', () => {
     expect(readFileSync(passfile, 'utf8')).to.equal(
       `*:*:*:pgswarm_replication:${next.replication}\n`,
     );
-    // A standby that has left its upstream must not get its password back.
+    // The password file of a detached standby must not be recreated.
     expect(existsSync(without)).to.equal(false);
   });
 });

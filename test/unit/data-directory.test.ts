@@ -1,7 +1,6 @@
 /**
- * A line of pg_hba.conf that PostgreSQL refuses does no harm while it runs, but keeps it from
- * starting. Whatever happens between writing the file and knowing that it is right (a crash of the
- * server, of the instance manager), the last right one must still be there.
+ * An invalid pg_hba.conf is harmless to a running server but prevents the next start. The last
+ * valid version must therefore survive any crash until the new file has been validated.
  */
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,7 +22,7 @@ const settings = (line: string): InstanceSettings => ({
 const works = async (): Promise<void> => await Promise.resolve();
 const breaks = async (): Promise<void> => await Promise.reject(new Error('the connection broke'));
 
-describe('the files in the data directory', () => {
+describe('configuration files in the data directory', () => {
   let directory: string;
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'pgswarm-directory-'));
@@ -39,7 +38,7 @@ describe('the files in the data directory', () => {
   const write = async (line: string, use: () => Promise<void>): Promise<void> =>
     await writeHba(directory, renderHba(settings(line)), use).catch(() => undefined);
 
-  it('keep nothing beside a pg_hba.conf that is right', async () => {
+  it('include no fallback copy once pg_hba.conf is validated', async () => {
     await write('first', works);
     await write('second', works);
     expect(await readdir(directory)).to.deep.equal(['pg_hba.conf']);
@@ -47,7 +46,7 @@ describe('the files in the data directory', () => {
     expect(await hba()).to.equal('second');
   });
 
-  it('keep the last right pg_hba.conf, however often others are tried', async () => {
+  it('retain the last valid pg_hba.conf across repeated invalid updates', async () => {
     await write('right', works);
     await write('wrong', breaks);
     await write('wrong', breaks);
@@ -58,7 +57,7 @@ describe('the files in the data directory', () => {
     expect(await restoreHba(directory)).to.equal(false);
   });
 
-  it('forget it when the next one is right', async () => {
+  it('drop the fallback copy after a valid update', async () => {
     await write('right', works);
     await write('wrong', breaks);
     await write('right again', works);
@@ -66,12 +65,12 @@ describe('the files in the data directory', () => {
     expect(await hba()).to.equal('right again');
   });
 
-  it('never hold settings that were refused', async () => {
+  it('never contain rejected settings', async () => {
     const refuse = async (): Promise<void> => await Promise.reject(new Error('refused'));
     await writeSettings(directory, "work_mem = '4MB'\n", works);
     await writeSettings(directory, "work_mam = '4MB'\n", refuse).catch(() => undefined);
     expect(await readFile(join(directory, 'pgswarm.conf'), 'utf8')).to.equal("work_mem = '4MB'\n");
-    // What is there already was tried when it was written.
+    // Unchanged settings are not validated again.
     await writeSettings(directory, "work_mem = '4MB'\n", refuse);
   });
 });

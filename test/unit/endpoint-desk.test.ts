@@ -16,7 +16,7 @@ const REPORT: RouteReport = {
   settings: { pooling: 'session', clientsMax: 1000, connectionsMax: 42 },
 };
 
-describe('what a server tells endpoints', () => {
+describe('the endpoint coordinator', () => {
   const { signal } = new AbortController();
   let desk: EndpointDesk;
   let report: RouteReport | null;
@@ -28,7 +28,7 @@ describe('what a server tells endpoints', () => {
     desk.changed();
   });
 
-  /** An endpoint that has heard the present answer, and asks again. */
+  /** Simulates an endpoint that has received the current report and starts a long poll. */
   async function follow(
     endpoint: string,
     isHeld = false,
@@ -42,7 +42,7 @@ describe('what a server tells endpoints', () => {
     return { next, isAnswered: () => isAnswered };
   }
 
-  it('is said at once, and again when it is different', async () => {
+  it('responds immediately to the first request, and to a long poll when the report changes', async () => {
     const { next, isAnswered } = await follow('one');
     await turns();
     expect(isAnswered()).to.equal(false);
@@ -51,7 +51,7 @@ describe('what a server tells endpoints', () => {
     expect(await next).to.deep.equal(report);
   });
 
-  it('is not said again because another endpoint asks, whatever that has to tell', async () => {
+  it("does not end a long poll because of another endpoint's request", async () => {
     await follow('other', true);
     const { isAnswered } = await follow('one');
     const again = await follow('other', true);
@@ -59,15 +59,15 @@ describe('what a server tells endpoints', () => {
     expect([isAnswered(), again.isAnswered()]).to.deep.equal([false, false]);
   });
 
-  it('is a refusal while nothing is known of endpoints', async () => {
+  it('rejects requests until endpoints are configured', async () => {
     report = null;
     const failure = await failureOf(
       desk.answer({ endpoint: 'one', known: null, isHeld: false }, signal),
     );
-    expect(failure.message).to.include('not been told of endpoints');
+    expect(failure.message).to.include('has not received the endpoint configuration');
   });
 
-  it('has PostgreSQL stop when every endpoint holds its clients', async () => {
+  it('stops PostgreSQL once all endpoints have paused their clients', async () => {
     const [one, other] = [await follow('one'), await follow('other')];
     let isStopped = false;
     const stopped = desk.hold(async () => {
@@ -83,7 +83,7 @@ describe('what a server tells endpoints', () => {
     expect(isStopped).to.equal(true);
   });
 
-  it('has it stop at once where there is no endpoint', async () => {
+  it('stops PostgreSQL immediately if there are no endpoints', async () => {
     const beganAtMs = performance.now();
     await desk.hold(async () => {
       await Promise.resolve();

@@ -1,4 +1,6 @@
-/** The guard with programs that only stand for PostgreSQL: they work in its data directory. */
+/**
+ * Tests the watchdog with dummy processes that run in the data directory in place of PostgreSQL.
+ */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -14,7 +16,8 @@ const log = createLogger({ silent: true });
 
 describe('guard', () => {
   const started: ChildProcess[] = [];
-  // Each has its own: a guard may still be looking for more when the last process is gone.
+  // Each test has its own directory, because the previous watchdog may still be scanning for
+  // processes.
   let directory: string;
   let guard: Guard;
   let onReady: () => void = () => undefined;
@@ -29,7 +32,7 @@ describe('guard', () => {
     return child;
   }
 
-  /** When it was killed. */
+  /** Waits until the process is killed, and returns the time. */
   async function killed(child: ChildProcess): Promise<number> {
     const [, signal] = (await once(child, 'exit')) as [unknown, unknown];
     expect(signal).to.equal('SIGKILL');
@@ -50,7 +53,7 @@ describe('guard', () => {
     rmSync(directory, { recursive: true });
   });
 
-  it('kills at the deadline that it was given last, and only what is in the directory', async () => {
+  it('kills only processes in the data directory, at the most recent deadline', async () => {
     const [inside, elsewhere] = [start(directory), start(tmpdir())];
     const deadlineMs = performance.now() + 400;
     guard.hold(performance.now() + 100);
@@ -59,17 +62,17 @@ describe('guard', () => {
     expect(elsewhere.signalCode).to.equal(null);
   });
 
-  it('kills nothing that was released', async () => {
+  it('cancels the deadline on release', async () => {
     const child = start(directory);
     guard.hold(performance.now() + 100);
     guard.release();
     const deadlineMs = performance.now() + 400;
-    // What is told is obeyed in order: nothing was left of the first deadline.
+    // Commands are processed in order, so the first deadline no longer applies.
     setTimeout(() => guard.hold(deadlineMs), 200);
     expect(await killed(child)).to.be.at.least(deadlineMs);
   });
 
-  it('never acts on a deadline that never comes', async () => {
+  it('ignores an infinite deadline', async () => {
     const child = start(directory);
     guard.hold(Infinity);
     const deadlineMs = performance.now() + 200;
@@ -77,20 +80,20 @@ describe('guard', () => {
     expect(await killed(child)).to.be.at.least(deadlineMs);
   });
 
-  it('counts the time in which the machine was suspended', async () => {
+  it('counts time during which the machine was suspended', async () => {
     const child = start(directory);
     const program = require.resolve('../../src/instance/lease/guard-process');
     const own = spawn(process.execPath, [...LOADER, program, directory, String(process.pid)], {
       stdio: ['pipe', 'ignore', 'inherit'],
     });
     started.push(own);
-    // A minute is left; but when that was so, the machine had been suspended for two minutes less.
+    // The deadline is one minute away, but the machine has since been suspended for two minutes.
     const inAMinute = process.hrtime.bigint() + 60_000_000_000n;
     own.stdin.write(`hold ${inAMinute} ${Math.round(suspendedMs()) - 120_000}\n`);
     await killed(child);
   });
 
-  it('kills at once when the deadline is over, and the next time too', async () => {
+  it('kills immediately each time it receives an expired deadline', async () => {
     for (const deadlineMs of [0, 0, -Infinity]) {
       const child = start(directory);
       guard.hold(deadlineMs);

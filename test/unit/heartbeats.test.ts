@@ -6,7 +6,7 @@ import { Heartbeats } from '../../src/instance/lease/heartbeats';
 
 const IDENTITY = { cluster: 'orders', server: 'pg2', bootId: 'b', node: 'n2' } as never;
 
-/** `atMs`: by the leader's clock. */
+/** Builds an operator response. `atMs` is on the leading operator's clock. */
 const told = (because: string, atMs: number, leaderEpoch = 1): ControlAnswer => ({
   assignment: { leaderEpoch, reportEveryMs: 1000, task: { kind: 'wait', because } } as Assignment,
   ...{ leaseMs: null, positions: {}, archivePauseMs: null, atMs, digest: because },
@@ -52,7 +52,7 @@ describe('heartbeats', () => {
     while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 1));
   };
 
-  it('obey what a watch is answered with at once, and report that they do', async () => {
+  it('apply an assignment from a watch immediately and acknowledge it', async () => {
     reports[0]!(told('first', 1));
     await until(() => watches.length === 1);
     watches[0]!.answer(told('second', 2));
@@ -62,7 +62,7 @@ describe('heartbeats', () => {
     expect(watches[1]!.digest).to.equal('second');
   });
 
-  it('do not obey an older answer that arrives later', async () => {
+  it('ignore an older response that arrives out of order', async () => {
     reports[0]!(told('first', 1));
     await until(() => watches.length === 1);
     heart.beatNow();
@@ -74,7 +74,7 @@ describe('heartbeats', () => {
     expect(obeyed).to.deep.equal(['first', 'third']);
   });
 
-  it('obey a new leader, whatever his clock says', async () => {
+  it('accept a new leading operator regardless of its clock', async () => {
     reports[0]!(told('first', 1000));
     await until(() => watches.length === 1);
     watches[0]!.answer(told('second', 5, 2));
@@ -82,7 +82,7 @@ describe('heartbeats', () => {
     expect(obeyed).to.deep.equal(['first', 'second']);
   });
 
-  it('report again where a watch says only that something is new', async () => {
+  it('send a report if a watch signals a change without an assignment', async () => {
     reports[0]!(told('first', 1));
     await until(() => watches.length === 1);
     watches[0]!.answer(null);

@@ -73,11 +73,15 @@ const health = (
 describe('health', () => {
   const starting: PostgresReport = { state: 'starting', recoveryBytes: null };
   const rows = [
-    { name: 'runs as it should', of: judgeHealth(health(primary, asPrimary)), ok: true },
-    { name: 'does not run and should', of: judgeHealth(health(starting, asPrimary)), ok: false },
-    { name: 'does not run and need not', of: judgeHealth(health(starting, wait)), ok: true },
+    { name: 'is running as assigned', of: judgeHealth(health(primary, asPrimary)), ok: true },
     {
-      name: 'has a heart that is stuck',
+      name: 'should be running but is not',
+      of: judgeHealth(health(starting, asPrimary)),
+      ok: false,
+    },
+    { name: 'is not required to run', of: judgeHealth(health(starting, wait)), ok: true },
+    {
+      name: 'has a stuck heartbeat loop',
       of: judgeHealth(health(primary, asPrimary, { heartAgeMs: 60_000 })),
       ok: false,
     },
@@ -88,45 +92,53 @@ describe('health', () => {
       ok: false,
     },
     {
-      name: 'is to become primary',
+      name: 'has not been promoted yet',
       of: judgePrimary(health(standby('streaming'), asPrimary)),
       ok: false,
     },
     { name: 'streams', of: judgeReplica(health(standby('streaming'), wait), null), ok: true },
     {
-      name: 'lags as far as it may',
+      name: 'lags by exactly the limit',
       of: judgeReplica(health(standby('streaming'), wait), 16),
       ok: true,
     },
-    { name: 'lags too far', of: judgeReplica(health(standby('streaming'), wait), 15), ok: false },
-    { name: 'does not stream', of: judgeReplica(health(standby(null), wait), null), ok: false },
     {
-      name: 'is connected, and has heard nothing yet',
+      name: 'lags by more than the limit',
+      of: judgeReplica(health(standby('streaming'), wait), 15),
+      ok: false,
+    },
+    { name: 'is not streaming', of: judgeReplica(health(standby(null), wait), null), ok: false },
+    {
+      name: 'is connected but has not received the upstream LSN',
       of: judgeReplica(health(standby('streaming', null), wait), null),
       ok: false,
     },
     {
-      name: 'is a primary and no replica',
+      name: 'is a primary when a replica is required',
       of: judgeReplica(health(primary, asPrimary), null),
       ok: false,
     },
   ];
   for (const { name, of, ok } of rows) {
-    it(`${ok ? 'is good' : 'is bad'} for one that ${name}`, () => {
+    it(`${ok ? 'passes' : 'fails'} for a server that ${name}`, () => {
       expect(of.ok, of.reason).to.equal(ok);
     });
   }
 });
 
-describe('starting again after a crash', () => {
-  /** Each number: how long the server had run before it crashed. */
+describe('the restart delay after a crash', () => {
+  /** `runs` lists the server's uptime before each crash. */
   const rows = [
-    { name: 'the first time at once', runs: [500], delayMs: 0 },
-    { name: 'the second time in a row a little later', runs: [500, 0], delayMs: 1000 },
-    { name: 'then ever later', runs: [500, 0, 9000, 0], delayMs: 4000 },
-    { name: 'but not later than a bound', runs: Array<number>(20).fill(0), delayMs: 30_000 },
-    { name: 'at once when it had run for a while', runs: [500, 0, 0, 12_000], delayMs: 0 },
-    { name: 'in a row when it never ran', runs: [20_000, -Infinity], delayMs: 1000 },
+    { name: 'is zero after the first crash', runs: [500], delayMs: 0 },
+    { name: 'is one second after the second consecutive crash', runs: [500, 0], delayMs: 1000 },
+    { name: 'grows exponentially', runs: [500, 0, 9000, 0], delayMs: 4000 },
+    { name: 'is capped', runs: Array<number>(20).fill(0), delayMs: 30_000 },
+    { name: 'is reset after a period of stable operation', runs: [500, 0, 0, 12_000], delayMs: 0 },
+    {
+      name: 'treats a failed start as a consecutive crash',
+      runs: [20_000, -Infinity],
+      delayMs: 1000,
+    },
   ];
   for (const { name, runs, delayMs } of rows) {
     it(name, () => {

@@ -13,8 +13,8 @@ const entry = (level: string, backend: string, message: string): LogEntry => ({
   fields: { backend },
 });
 
-describe('what explains a failed start', () => {
-  it('is what the server itself said last', () => {
+describe('the cause of a failed start', () => {
+  it('consists of the last relevant server log messages', () => {
     const messages = new ServerMessages();
     messages.add(entry('LOG', 'postmaster', 'starting PostgreSQL'));
     messages.add(entry('FATAL', 'client backend', 'password authentication failed'));
@@ -24,12 +24,12 @@ describe('what explains a failed start', () => {
       'could not bind IPv4 address: Address already in use; could not create any TCP/IP sockets',
     );
     messages.clear();
-    expect(messages.ofStart).to.equal('PostgreSQL has ended without saying why');
+    expect(messages.ofStart).to.equal('PostgreSQL exited without logging an error');
   });
 });
 
-describe('a crash of one of its processes', () => {
-  it('is the exit that made the postmaster end the others, told once', () => {
+describe('the cause of a backend crash', () => {
+  it('is the exit that triggered the crash restart, and is reported once', () => {
     const messages = new ServerMessages();
     const say = (message: string): void => messages.add(entry('LOG', 'postmaster', message));
     say('archiver process (PID 7) exited with exit code 1');
@@ -42,7 +42,7 @@ describe('a crash of one of its processes', () => {
   });
 });
 
-describe('a failure of PostgreSQL', () => {
+describe('a PostgreSQL error', () => {
   const rows = [
     { words: 'could not extend file "x": No space left on device', reason: 'DataVolumeFull' },
     {
@@ -77,48 +77,48 @@ describe('a failure of PostgreSQL', () => {
     });
   }
 
-  it('that was broken off is not explained', () => {
+  it('is returned unchanged if it is an abort', () => {
     const error = new DOMException('aborted', 'AbortError');
     expect(explainFailure(error, { attempted: 'x', otherwise: 'y' })).to.equal(error);
   });
 });
 
-describe('why a standby does not stream', () => {
-  it('is said when it lasts, and no more when it streams', () => {
+describe('streaming failure tracking', () => {
+  it('reports a persistent failure until streaming resumes', () => {
     const failures = new StreamFailures();
     for (let atMs = 0; atMs <= 2900; atMs += 100) failures.add('refused', atMs);
     expect(failures.lasting(2950, false)).to.equal(null);
     failures.add('refused', 3000);
-    // What it shows for a moment between two refusals is no stream.
+    // A brief `streaming` status between two failures does not count as recovery.
     expect(failures.lasting(3050, true)).to.equal('refused');
     expect(failures.lasting(4600, true)).to.equal(null);
   });
 
-  it('goes on as long as attempts fail, however rarely', () => {
+  it('keeps reporting while infrequent attempts fail', () => {
     const failures = new StreamFailures();
     for (const atMs of [0, 5000, 10_000]) failures.add('timeout', atMs);
     expect(failures.lasting(14_000, false)).to.equal('timeout');
     expect(failures.lasting(17_000, false)).to.equal(null);
   });
 
-  it('is nothing that failed once: it may replay what the archives have', () => {
+  it('ignores a single failure, because the standby may be replaying archived WAL', () => {
     const failures = new StreamFailures();
     failures.add('primary server contains no more WAL on requested timeline 3', 0);
     expect(failures.lasting(5900, false)).to.equal(null);
   });
 
-  it('does not add up over separate interruptions', () => {
+  it('does not accumulate separate interruptions', () => {
     const failures = new StreamFailures();
     for (const atMs of [0, 10_000, 20_000]) failures.add('gone', atMs);
     expect(failures.lasting(20_500, false)).to.equal(null);
   });
 
-  it('is not that the upstream has removed WAL, as long as the archives have it', () => {
+  it('ignores WAL removed from the upstream while the archives still provide it', () => {
     const removed = (segment: string): string =>
       `could not receive data from WAL stream: ERROR:  requested WAL segment ${segment} has already been removed`;
     const failures = new StreamFailures();
     failures.add(removed('00000003000000000000000D'), 0);
-    // An hour of replay, and then it lacks a later one, which an archive gets in time.
+    // After an hour of replay, the standby requests a later segment, which is archived in time.
     for (const atMs of [3000, 10_000, 3_600_000]) {
       expect(failures.lasting(atMs, false)).to.equal(null);
     }
@@ -132,7 +132,7 @@ describe('why a standby does not stream', () => {
     expect(failures.lasting(4_012_000, true)).to.equal(null);
   });
 
-  it('is that the upstream has removed WAL, also when other failures come between', () => {
+  it('reports removed WAL even if other failures occur in between', () => {
     const removed = 'requested WAL segment 00000003000000000000000D has already been removed';
     const failures = new StreamFailures();
     for (let atMs = 0; atMs <= 14_000; atMs += 7000) {
@@ -142,7 +142,7 @@ describe('why a standby does not stream', () => {
     expect(failures.lasting(14_200, false)).to.equal(removed);
   });
 
-  it('is that timelines part, also when the upstream has removed WAL besides', () => {
+  it('reports a timeline fork even if the upstream has also removed WAL', () => {
     const forked = 'new timeline 4 forked off current database system timeline 3';
     const failures = new StreamFailures();
     for (let atMs = 0; atMs <= 3000; atMs += 500) {
@@ -153,15 +153,15 @@ describe('why a standby does not stream', () => {
   });
 });
 
-describe('a message that PostgreSQL repeats', () => {
-  it('is not logged at all when it never says anything', () => {
+describe('a repeated PostgreSQL log message', () => {
+  it('is suppressed if it is known noise', () => {
     const missing = 'skipping missing configuration file "/data/pgdata/pgswarm-upstream.conf"';
     for (const words of [missing, 'backend> backend> ']) {
       expect(new RepeatedMessages().has(entry('LOG', 'client backend', words), 0)).to.equal(true);
     }
   });
 
-  it('is logged once in a while', () => {
+  it('is logged at most once every ten seconds', () => {
     const repeated = new RepeatedMessages();
     const failure = entry('FATAL', 'walreceiver', 'could not connect');
     expect(repeated.has(failure, 0)).to.equal(false);
@@ -170,7 +170,7 @@ describe('a message that PostgreSQL repeats', () => {
     expect(repeated.has(entry('FATAL', 'walreceiver', 'another'), 10_002)).to.equal(false);
   });
 
-  it('is logged each time when it is no failure of a standby', () => {
+  it('is always logged unless it is a replication failure', () => {
     const repeated = new RepeatedMessages();
     for (const each of [
       entry('ERROR', 'client backend', 'division by zero'),

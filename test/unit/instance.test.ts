@@ -22,7 +22,7 @@ const STREAMING = {
   receiver: { status: 'streaming', host: 'pg1' },
 } as PostgresReport;
 
-/** The call with which an election begins. */
+/** The assignment that starts a failover election. */
 const LAST_CALL: Assignment = {
   ...{ cluster: 'orders', server: 'pg2', leaderEpoch: 1, term: 1, task: STANDBY },
   ...{ settings: settingsWith(), ttlMs: 0, rollCall: '1.1', leaveUpstream: true, others: [] },
@@ -30,7 +30,7 @@ const LAST_CALL: Assignment = {
 };
 
 describe('an instance', () => {
-  it('does not break off what an assignment has made it begin', async () => {
+  it('does not abort an action that the same assignment triggered', async () => {
     const begun: { readonly kind: string; readonly signal: AbortSignal }[] = [];
     const answer: ControlAnswer = {
       ...{ assignment: LAST_CALL, leaseMs: null, positions: {}, archivePauseMs: null },
@@ -60,7 +60,7 @@ describe('an instance', () => {
       assemble: (state, onChange) => ({
         postgres,
         guard: { hold() {}, release() {}, isAlive: true, close() {} },
-        // One of those that show something else as soon as they are told.
+        // This component signals a change synchronously when it receives an assignment.
         others: [{ report: () => ({}), follow: onChange }],
         perform: async ({ kind }, signal) => {
           begun.push({ kind, signal });

@@ -6,7 +6,7 @@ import { lifecycleMachine, type LifecyclePorts } from '../../src/instance/lifecy
 import { type Action } from '../../src/instance/next-action/action';
 import { type Decision } from '../../src/instance/next-action/next-action';
 
-/** Ports whose actions end when the test says so. */
+/** Fake ports whose actions are completed explicitly by the test. */
 class FakeLife implements LifecyclePorts {
   wanted: readonly Action['kind'][] = [];
   readonly begun: Action['kind'][] = [];
@@ -28,7 +28,7 @@ class FakeLife implements LifecyclePorts {
         if (error === undefined) resolve();
         else reject(error);
       };
-      signal.addEventListener('abort', () => reject(new Error('broken off')));
+      signal.addEventListener('abort', () => reject(new Error('aborted')));
     });
   }
 
@@ -74,13 +74,13 @@ function live(ports: FakeLife) {
   };
 }
 
-describe('the life of an instance', () => {
+describe('the instance lifecycle', () => {
   let ports: FakeLife;
   beforeEach(() => {
     ports = new FakeLife();
   });
 
-  it('does one thing after the other, and then rests', async () => {
+  it('runs actions sequentially and then becomes idle', async () => {
     ports.wanted = ['start-primary', 'ensure-roles'];
     const { at } = live(ports);
     await at('acting');
@@ -92,7 +92,7 @@ describe('the life of an instance', () => {
     expect(ports.begun).to.deep.equal(['start-primary', 'ensure-roles']);
   });
 
-  it('looks again when something has changed, and by itself', async () => {
+  it('re-evaluates after a change and periodically', async () => {
     const { at, send, pass } = live(ports);
     await at('resting');
     ports.wanted = ['promote'];
@@ -106,7 +106,7 @@ describe('the life of an instance', () => {
     expect(ports.begun).to.deep.equal(['promote', 'reconfigure']);
   });
 
-  it('tries what failed again, ever less often, and says why meanwhile', async () => {
+  it('retries a failed action with exponential backoff and reports the problem', async () => {
     ports.wanted = ['start-primary'];
     const { at, pass, send } = live(ports);
     const waitsMs: number[] = [];
@@ -117,7 +117,7 @@ describe('the life of an instance', () => {
       await at('resting');
       expect(ports.problem).to.deep.equal({ reason: 'PortInUse', message: 'the port is taken' });
       const sinceMs = ports.nowMs;
-      // However often something else changes: never a hot loop.
+      // Frequent unrelated changes must not bypass the backoff.
       while (ports.begun.length === attempt) {
         send({ type: 'LOOK' });
         pass(500);
@@ -128,7 +128,7 @@ describe('the life of an instance', () => {
     expect(waitsMs).to.deep.equal([1000, 2000, 4000, 8000, 16000, 30000, 30000]);
   });
 
-  it('does not do again and again what has no effect', async () => {
+  it('backs off if an action has no effect', async () => {
     ports.wanted = ['ensure-slots'];
     ports.decide = (heldBack) => {
       const isHeld = heldBack.includes('ensure-slots');
@@ -144,7 +144,7 @@ describe('the life of an instance', () => {
     await at('acting');
   });
 
-  it('forgets a failure when it works', async () => {
+  it('clears the problem after a successful retry', async () => {
     ports.wanted = ['start-primary'];
     const { at, pass } = live(ports);
     await at('acting');
@@ -157,7 +157,7 @@ describe('the life of an instance', () => {
     expect(ports.problem).to.equal(null);
   });
 
-  it('does other things while one is held back', async () => {
+  it('runs other actions while a failed action is backing off', async () => {
     ports.wanted = ['ensure-roles', 'ensure-slots'];
     const { at } = live(ports);
     await at('acting');
@@ -166,7 +166,7 @@ describe('the life of an instance', () => {
     expect(ports.begun).to.deep.equal(['ensure-roles', 'ensure-slots']);
   });
 
-  it('tries again at once with a new assignment', async () => {
+  it('retries immediately after a new assignment', async () => {
     ports.wanted = ['clone'];
     const { at, send } = live(ports);
     await at('acting');
@@ -177,7 +177,7 @@ describe('the life of an instance', () => {
     expect(ports.begun).to.deep.equal(['clone', 'clone']);
   });
 
-  it('breaks off what is not wanted any more, without calling it a failure', async () => {
+  it('aborts a superseded action without reporting a failure', async () => {
     ports.wanted = ['clone'];
     const { at, send } = live(ports);
     await at('acting');
@@ -189,7 +189,7 @@ describe('the life of an instance', () => {
     expect(ports.problem).to.equal(null);
   });
 
-  it('goes on with what is still wanted', async () => {
+  it('continues an action that is not superseded', async () => {
     ports.wanted = ['clone'];
     const { at, send } = live(ports);
     await at('acting');
@@ -201,7 +201,7 @@ describe('the life of an instance', () => {
   });
 
   for (const state of ['acting', 'resting'] as const) {
-    it(`stops for good once, whatever it was doing (${state})`, async () => {
+    it(`shuts down exactly once from the ${state} state`, async () => {
       ports.wanted = state === 'acting' ? ['clone'] : [];
       const { at, send } = live(ports);
       await at(state);

@@ -88,7 +88,7 @@ const primary = (changes: Partial<Extract<Task, { kind: 'primary' }>> = {}): Tas
 
 const SILENCE = { reason: 'NotAnswering', message: 'role "postgres" is not permitted to log in' };
 
-/** A healthy server with everything in place. */
+/** The facts of a healthy, fully configured server. */
 const facts = (changes: Partial<LocalFacts>): LocalFacts => ({
   task: null,
   term: 4,
@@ -144,7 +144,7 @@ const order: RestoreWish = {
 const restored: Task = { kind: 'restored', order };
 const withCopy = { ...NO_MARKS, primaryTerm: 4, restored: 'r1' };
 
-/** Of a subscriber, on whom the standby pg2 has to be waited for. */
+/** The failover slot of a logical subscriber that must wait for standby pg2. */
 const feed: LogicalSlotReport = {
   ...{ name: 'feed', failover: true, synced: false, usable: true, active: false },
   confirmedLsn: '0/90',
@@ -157,7 +157,7 @@ const awaiting = { slots: ['pgswarm_pg2'], subscribersAwait: ['pgswarm_pg2'] };
 const rows: readonly Row[] = [
   // Logical subscribers.
   {
-    name: 'subscribers wait for a standby before commits count on it',
+    name: 'subscribers wait for a standby before it becomes synchronous',
     facts: {
       task: primary({ ...awaiting, sync: { number: 1, names: ['pg2'] } }),
       postgres: runsPrimary,
@@ -166,7 +166,7 @@ const rows: readonly Row[] = [
     action: { kind: 'set-awaited', slots: ['pgswarm_pg2'] },
   },
   {
-    name: 'subscribers do not wait for a slot that is lost',
+    name: 'subscribers do not wait for an invalidated slot',
     facts: {
       task: primary(awaiting),
       postgres: runsPrimary,
@@ -175,7 +175,7 @@ const rows: readonly Row[] = [
     action: { kind: 'set-awaited', slots: [] },
   },
   {
-    name: 'a leader that has not heard of the slots yet changes nothing',
+    name: 'slot settings are kept if the operator does not know the failover slots yet',
     facts: {
       task: primary(),
       postgres: runsPrimary,
@@ -184,12 +184,12 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'with the last failover slot goes what was set for it',
+    name: 'slot settings are cleared when the last failover slot is dropped',
     facts: { task: primary(), postgres: runsPrimary, awaited: ['pgswarm_pg2'] },
     action: { kind: 'set-awaited', slots: null },
   },
   {
-    name: 'a former primary drops a slot that is newer on the present one',
+    name: 'a former primary drops a slot that is newer on the current primary',
     facts: {
       task: { ...standby, subscribersAwait: [], outdatedSlots: ['feed'] },
       postgres: { ...runsStandby, receiver: STREAMING },
@@ -199,7 +199,7 @@ const rows: readonly Row[] = [
     action: { kind: 'drop-outdated-slots', slots: ['feed'] },
   },
   {
-    name: 'a copy is left to PostgreSQL',
+    name: 'a synchronized slot is not dropped',
     facts: {
       task: { ...standby, subscribersAwait: [], outdatedSlots: ['feed'] },
       postgres: { ...runsStandby, receiver: STREAMING },
@@ -207,26 +207,26 @@ const rows: readonly Row[] = [
       logicalSlots: [{ ...feed, synced: true }],
     },
   },
-  // Late on purpose.
+  // Delayed, warm and archive-fed standbys.
   {
-    name: 'a warm standby is not asked for what takes a connection',
+    name: 'a warm standby skips actions that need a connection',
     facts: {
       task: { ...standby, slots: ['pgswarm_pg3'], sync: { number: 1, names: ['pg2'] } },
       postgres: runsWarm,
     },
   },
   {
-    name: 'a warm standby is told its settings',
+    name: 'a warm standby applies new settings',
     facts: { task: standby, postgres: runsWarm, hasSettings: false },
     action: { kind: 'reconfigure' },
   },
   {
-    name: 'a warm standby that is to be primary starts anew, as one that answers',
+    name: 'a warm standby is stopped for a restart as a hot standby before promotion',
     facts: { task: primary(), postgres: runsWarm },
     action: { kind: 'stop' },
   },
   {
-    name: 'a standby that is fed from the archives needs no stream to be settled',
+    name: 'an archive-fed standby completes its rejoin without streaming',
     facts: {
       task: { ...standby, upstream: { ...UPSTREAM, slot: null } },
       upstream: { ...UPSTREAM, slot: null },
@@ -236,28 +236,28 @@ const rows: readonly Row[] = [
     action: { kind: 'settle' },
   },
   {
-    name: 'a standby goes over from the stream to the archives',
+    name: 'a standby switches from streaming to the archive',
     facts: { task: { ...standby, upstream: { ...UPSTREAM, slot: null } }, postgres: runsStandby },
     action: { kind: 'follow', upstream: { ...UPSTREAM, slot: null } },
   },
-  // A restore in place.
+  // In-place restores.
   {
-    name: 'a primary that is to be restored stops first',
+    name: 'a primary is stopped before a restore',
     facts: { task: restored, postgres: runsPrimary },
     action: { kind: 'stop' },
   },
   {
-    name: 'what is stopped is restored',
+    name: 'a stopped server is restored',
     facts: { task: restored, postgres: stopped(false) },
     action: { kind: 'restore', order },
   },
   {
-    name: 'a restored copy starts where nobody reaches it',
+    name: 'a restored copy starts isolated from clients',
     facts: { task: restored, postgres: stopped(false), marks: withCopy },
     action: { kind: 'start-restored', id: 'r1' },
   },
   {
-    name: 'another point is restored in its place',
+    name: 'a new restore request replaces the restored copy',
     facts: {
       task: { kind: 'restored', order: { ...order, id: 'r2' } },
       postgres: stopped(false),
@@ -266,22 +266,22 @@ const rows: readonly Row[] = [
     action: { kind: 'restore', order: { ...order, id: 'r2' } },
   },
   {
-    name: 'a copy that was not accepted never becomes primary: the data from before does',
+    name: 'an unaccepted restore is rolled back before the server becomes primary',
     facts: { task: primary(), postgres: stopped(true), marks: withCopy },
     action: { kind: 'leave-restored' },
   },
   {
-    name: 'a copy that runs stops before the data from before comes back',
+    name: 'a running restored copy is stopped before the rollback',
     facts: { task: primary(), postgres: runsStandby, marks: withCopy },
     action: { kind: 'stop' },
   },
   {
-    name: 'nor does a copy follow another primary',
+    name: 'a restore is rolled back before the server becomes a standby',
     facts: { task: standby, postgres: stopped(true), marks: withCopy },
     action: { kind: 'leave-restored' },
   },
   {
-    name: 'a copy that was accepted is stopped, to be started where everybody reaches it',
+    name: 'an accepted copy is stopped so that it can restart without isolation',
     facts: {
       task: primary({ accepted: 'r1' }),
       postgres: runsPrimary,
@@ -291,7 +291,7 @@ const rows: readonly Row[] = [
     action: { kind: 'stop' },
   },
   {
-    name: 'which needs a lease',
+    name: 'an accepted copy does not start without a lease',
     facts: {
       task: primary({ accepted: 'r1' }),
       postgres: stopped(false),
@@ -300,66 +300,66 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'and begins with it',
+    name: 'an accepted copy starts as primary with a lease',
     facts: { task: primary({ accepted: 'r1' }), postgres: stopped(false), marks: withCopy },
     action: { kind: 'start-primary' },
   },
   {
-    name: 'and once it is primary what was set aside is removed',
+    name: 'the original data is deleted once the accepted copy is primary',
     facts: { task: primary({ accepted: 'r1' }), postgres: runsPrimary, marks: withCopy },
     action: { kind: 'keep-restored' },
   },
   // Without an assignment.
-  { name: 'an empty volume rests', facts: empty },
-  { name: 'a foreign volume rests', facts: foreign },
+  { name: 'a server with an empty volume stays idle', facts: empty },
+  { name: 'a server with a foreign volume stays idle', facts: foreign },
   {
-    name: 'a stopped standby starts at once',
+    name: 'a stopped standby starts immediately',
     facts: { postgres: stopped(true, 'shut down in recovery') },
     action: { kind: 'start-standby', upstream: null },
   },
   {
-    name: 'a standby that has crashed starts at once',
+    name: 'a crashed standby starts immediately',
     facts: { postgres: stopped(true, 'in archive recovery') },
     action: { kind: 'start-standby', upstream: null },
   },
-  { name: 'a former primary waits to be told', facts: { postgres: stopped(false) } },
+  { name: 'a former primary waits for an assignment', facts: { postgres: stopped(false) } },
   {
-    name: 'a former primary that has crashed waits to be told',
+    name: 'a crashed former primary waits for an assignment',
     facts: { postgres: stopped(false, 'in production') },
   },
 
-  // wait
-  { name: 'wait starts no standby', facts: { task: wait, postgres: stopped(true) } },
-  { name: 'wait starts no primary', facts: { task: wait, postgres: stopped(false) } },
+  // The `wait` task.
+  { name: 'wait does not start a standby', facts: { task: wait, postgres: stopped(true) } },
+  { name: 'wait does not start a primary', facts: { task: wait, postgres: stopped(false) } },
   { name: 'wait leaves a primary alone', facts: { task: wait, postgres: runsPrimary } },
   { name: 'wait leaves a standby alone', facts: { task: wait, postgres: runsStandby } },
-  { name: 'wait with a foreign volume is no problem', facts: { task: wait, ...foreign } },
+  { name: 'wait does not report a foreign volume', facts: { task: wait, ...foreign } },
 
-  // initialise, clone
+  // The `initialise` and `clone` tasks.
   {
-    name: 'initialise fills an empty volume',
+    name: 'initialise populates an empty volume',
     facts: { task: initialise, ...empty },
     action: { kind: 'initialise', volumeId: 'v1' },
   },
-  { name: 'initialise leaves a filled volume', facts: { task: initialise } },
+  { name: 'initialise does not change a populated volume', facts: { task: initialise } },
   {
     name: 'initialise refuses a foreign volume',
     facts: { task: initialise, ...foreign },
     problem: 'VolumeForeign',
   },
   {
-    name: 'clone fills an empty volume',
+    name: 'clone populates an empty volume',
     facts: { task: clone, ...empty },
     action: { kind: 'clone', volumeId: 'v1', from: UPSTREAM },
   },
-  { name: 'clone leaves a filled volume', facts: { task: clone } },
+  { name: 'clone does not change a populated volume', facts: { task: clone } },
   {
     name: 'clone refuses an unusable volume',
     facts: { task: clone, ...empty, volume: { kind: 'unusable', detail: 'read-only' } },
     problem: 'VolumeUnusable',
   },
 
-  // primary
+  // The `primary` task.
   {
     name: 'a former primary starts as primary',
     facts: { task: primary() },
@@ -376,21 +376,21 @@ const rows: readonly Row[] = [
     action: { kind: 'promote' },
   },
   {
-    name: 'a primary that was initialised elsewhere is not invented in an empty volume',
+    name: 'a primary does not start on an empty volume',
     facts: { task: primary(), ...empty },
     problem: 'VolumeEmpty',
   },
   {
-    name: 'nothing is started in a foreign volume',
+    name: 'a primary does not start on a foreign volume',
     facts: { task: primary(), ...foreign },
     problem: 'VolumeForeign',
   },
   {
-    name: 'a primary with everything in place rests',
+    name: 'a fully configured primary needs no action',
     facts: { task: primary(), postgres: runsPrimary },
   },
   {
-    name: 'a primary is left to start',
+    name: 'a starting primary is not interrupted',
     facts: {
       task: primary(),
       postgres: { state: 'starting', recoveryBytes: null },
@@ -398,23 +398,23 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'a primary that does not answer is left alone',
+    name: 'a briefly unresponsive primary is left alone',
     facts: { task: primary(), postgres: { state: 'unknown' }, hasSettings: false },
   },
   ...[primary(), standby].map((task): Row => ({
-    name: `a ${task.kind} that lets nobody in gets corrected settings`,
+    name: `a ${task.kind} that rejects connections still receives new settings`,
     facts: { task, postgres: { state: 'unknown' }, hasSettings: false, silence: SILENCE },
     action: { kind: 'reconfigure' },
     problem: 'NotAnswering',
   })),
   ...[primary({ restartFor: 'r1' }), { ...standby, restartFor: 'r1' }].map((task): Row => ({
-    name: `a ${task.kind} that lets nobody in is restarted when that is asked for`,
+    name: `a ${task.kind} that rejects connections is restarted on request`,
     facts: { task, postgres: { state: 'unknown' }, silence: SILENCE },
     action: { kind: 'restart', requestId: 'r1' },
     problem: 'NotAnswering',
   })),
   {
-    name: 'the CHECKPOINT of a switchover comes before everything else',
+    name: 'a switchover CHECKPOINT takes priority over maintenance',
     facts: {
       task: primary({ checkpointFor: '4-1', slots: ['pgswarm_pg2'] }),
       postgres: runsPrimary,
@@ -424,7 +424,7 @@ const rows: readonly Row[] = [
     action: { kind: 'checkpoint', changeId: '4-1' },
   },
   {
-    name: 'a primary gets ready before a CHECKPOINT after which it is to stop',
+    name: 'a primary prepares for a switchover before its final CHECKPOINT',
     facts: {
       task: primary({ checkpointFor: '4-1', isAboutToStop: true }),
       postgres: runsPrimary,
@@ -432,7 +432,7 @@ const rows: readonly Row[] = [
     action: { kind: 'get-ready', isAboutToChange: true },
   },
   {
-    name: 'a CHECKPOINT before a stop is told so',
+    name: 'the final CHECKPOINT is marked as preceding a shutdown',
     facts: {
       task: primary({ checkpointFor: '4-1', isAboutToStop: true }),
       ...{ postgres: runsPrimary, isReadyToChange: true },
@@ -440,7 +440,7 @@ const rows: readonly Row[] = [
     action: { kind: 'checkpoint', changeId: '4-1', isAboutToStop: true },
   },
   {
-    name: 'a CHECKPOINT is done once for a change',
+    name: 'a CHECKPOINT runs only once per role change',
     facts: {
       task: primary({ checkpointFor: '4-1' }),
       postgres: runsPrimary,
@@ -448,22 +448,22 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'roles are looked at after becoming primary',
+    name: 'roles are reconciled after the server becomes primary',
     facts: { task: primary(), postgres: runsPrimary, hasRoles: false },
     action: { kind: 'ensure-roles' },
   },
   {
-    name: 'what fails does not hold up the rest',
+    name: 'a failing action does not block other actions',
     facts: { task: primary({ slots: ['pgswarm_pg2'] }), postgres: runsPrimary, hasRoles: false },
     heldBack: ['ensure-roles'],
     action: { kind: 'ensure-slots', slots: ['pgswarm_pg2'] },
   },
   {
-    name: 'slots that have not been seen are not changed',
+    name: 'slots are not changed until they have been observed',
     facts: { task: primary({ slots: ['pgswarm_pg2'] }), postgres: runsPrimary, slots: null },
   },
   {
-    name: 'an active slot is kept, whoever uses it',
+    name: 'an active slot is never dropped',
     facts: {
       task: primary(),
       postgres: runsPrimary,
@@ -473,7 +473,7 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'a slot of a server that is gone is dropped',
+    name: 'the slot of a removed server is dropped',
     facts: {
       task: primary(),
       postgres: runsPrimary,
@@ -484,7 +484,7 @@ const rows: readonly Row[] = [
     action: { kind: 'ensure-slots', slots: [] },
   },
   {
-    name: 'a slot that has lost its WAL is made anew',
+    name: 'an invalidated slot is recreated',
     facts: {
       task: primary({ slots: ['pgswarm_pg2'] }),
       postgres: runsPrimary,
@@ -495,29 +495,29 @@ const rows: readonly Row[] = [
     action: { kind: 'ensure-slots', slots: ['pgswarm_pg2'] },
   },
   {
-    name: 'changed settings are told',
+    name: 'changed settings are applied',
     facts: { task: primary(), postgres: runsPrimary, hasSettings: false },
     action: { kind: 'reconfigure' },
   },
 
-  // standby
+  // The `standby` task.
   {
     name: 'a former primary is compared with its successor first',
     facts: { task: standby },
     action: { kind: 'compare', upstream: UPSTREAM, suspicion: null },
   },
   {
-    name: 'a former primary follows at once where its successor has taken over at its end',
+    name: 'a former primary skips the comparison if its successor took over at its final LSN',
     facts: { task: { ...standby, endsAt: '0/A0' } },
     action: { kind: 'start-standby', upstream: UPSTREAM, isAligned: true },
   },
   {
-    name: 'a former primary that has gone on since is compared',
+    name: 'a former primary with WAL past the switchover LSN is compared',
     facts: { task: { ...standby, endsAt: '0/50' } },
     action: { kind: 'compare', upstream: UPSTREAM, suspicion: null },
   },
   {
-    name: 'a former primary that could not follow at once is compared',
+    name: 'a former primary is compared after it fails to follow its successor',
     facts: {
       task: { ...standby, endsAt: '0/A0' },
       rejoin: { ...standing(null), suspicion: 'forked off' },
@@ -525,12 +525,12 @@ const rows: readonly Row[] = [
     action: { kind: 'compare', upstream: UPSTREAM, suspicion: 'forked off' },
   },
   {
-    name: 'a former primary starts when it has nothing that its successor has not',
+    name: 'a former primary starts as a standby if it has not diverged',
     facts: { task: standby, rejoin: standing({ kind: 'aligned' }) },
     action: { kind: 'start-standby', upstream: UPSTREAM },
   },
   {
-    name: 'a comparison with another upstream does not count',
+    name: 'a comparison with a different upstream is ignored',
     facts: {
       task: standby,
       rejoin: { ...standing({ kind: 'aligned' }), upstream: OTHER_UPSTREAM },
@@ -538,12 +538,12 @@ const rows: readonly Row[] = [
     action: { kind: 'compare', upstream: UPSTREAM, suspicion: null },
   },
   {
-    name: 'a standby starts as it is: a look would only cost time',
+    name: 'a standby starts without a comparison',
     facts: { task: standby, postgres: stopped(true) },
     action: { kind: 'start-standby', upstream: UPSTREAM },
   },
   {
-    name: 'a standby that could not start for its WAL is compared',
+    name: 'a standby is compared after a WAL error prevents its start',
     facts: {
       task: standby,
       postgres: stopped(true),
@@ -556,7 +556,7 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'a standby that cannot follow for its timeline is compared',
+    name: 'a standby is compared after a timeline error',
     facts: {
       task: standby,
       postgres: runsStandby,
@@ -574,7 +574,7 @@ const rows: readonly Row[] = [
     action: { kind: 'compare', upstream: UPSTREAM, suspicion: 'removed' },
   },
   {
-    name: 'a new upstream is tried before the words of the old one are believed',
+    name: 'errors from the previous upstream are ignored when the upstream changes',
     facts: {
       task: standby,
       postgres: runsStandby,
@@ -589,22 +589,22 @@ const rows: readonly Row[] = [
     action: {
       kind: 'rewind',
       upstream: UPSTREAM,
-      because: 'its WAL goes on beyond 0/60, where pg2 left timeline 1',
+      because: 'the local WAL extends past 0/60, where pg2 forked from timeline 1',
     },
   },
   {
-    name: 'a server that was rewound by half is cloned again, without a look',
+    name: 'a partially rewound server is recloned without a comparison',
     facts: { task: standby, marks: { ...NO_MARKS, isHalfRewound: true } },
     action: {
       kind: 'reclone',
       upstream: UPSTREAM,
       because:
-        'a rewind was cut short, so that the data directory cannot be started; ' +
-        'it cannot be rewound again either',
+        'an interrupted rewind left the data directory unusable; ' +
+        'an interrupted rewind cannot be retried',
     },
   },
   {
-    name: 'a standby is cloned again when that is asked for, though it runs and streams',
+    name: 'a streaming standby is recloned on request',
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { ...runsStandby, receiver: STREAMING },
@@ -613,12 +613,12 @@ const rows: readonly Row[] = [
     action: {
       kind: 'reclone',
       upstream: UPSTREAM,
-      because: 'it was asked for',
+      because: 'a user requested a reclone',
       requestId: 'r7',
     },
   },
   {
-    name: 'it goes on as it is when that has just failed',
+    name: 'a standby starts with its existing data after a requested reclone fails',
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: stopped(true),
@@ -627,7 +627,7 @@ const rows: readonly Row[] = [
     action: { kind: 'start-standby', upstream: UPSTREAM },
   },
   {
-    name: 'and is not cloned twice for one request',
+    name: 'a standby is recloned only once per request',
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { ...runsStandby, receiver: STREAMING },
@@ -635,17 +635,17 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'a server that cannot say where it had ended is not started, but looked at again',
+    name: 'a standby with unreadable control data is inspected again instead of started',
     facts: { task: standby, postgres: { state: 'unknown' }, isUnreadable: true },
     action: { kind: 'inspect' },
   },
   {
-    name: 'nor is one without an assignment, or a primary',
+    name: 'a primary with unreadable control data is inspected again instead of started',
     facts: { task: primary(), postgres: { state: 'unknown' }, isUnreadable: true },
     action: { kind: 'inspect' },
   },
   {
-    name: 'it is cloned again when that is asked for',
+    name: 'a standby with unreadable control data is recloned on request',
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { state: 'unknown' },
@@ -654,12 +654,12 @@ const rows: readonly Row[] = [
     action: {
       kind: 'reclone',
       upstream: UPSTREAM,
-      because: 'it was asked for',
+      because: 'a user requested a reclone',
       requestId: 'r7',
     },
   },
   {
-    name: 'a standby that has replayed what its upstream never wrote is cloned again, though it runs',
+    name: 'a running standby is recloned if it replayed WAL that its upstream never wrote',
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING },
@@ -669,24 +669,24 @@ const rows: readonly Row[] = [
       kind: 'reclone',
       upstream: UPSTREAM,
       because:
-        'from 0/60 on it has replayed WAL that pg2 never wrote; a rewind would not change that',
+        'this server has replayed WAL that pg2 never wrote, starting at 0/60; pg_rewind cannot fix this problem',
     },
   },
   {
-    name: 'nor does it start and serve reads without an assignment',
+    name: 'a standby that replayed stray WAL does not start without an assignment',
     facts: { postgres: stopped(true), marks: { ...NO_MARKS, strayLsn: '0/60' } },
   },
   {
-    name: 'a server that was rewound by half is not started without an assignment',
+    name: 'a partially rewound server does not start without an assignment',
     facts: { postgres: stopped(true), marks: { ...NO_MARKS, isHalfRewound: true } },
   },
   {
-    name: 'a server that was rewound by half does not become primary',
+    name: 'a partially rewound server does not become primary',
     facts: { task: primary(), marks: { ...NO_MARKS, isHalfRewound: true } },
     problem: 'RewindCutShort',
   },
   {
-    name: 'the old copy is kept until the new one is known to stream',
+    name: 'the old data directory is kept until the clone is streaming',
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING },
@@ -694,7 +694,7 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'the old copy goes when the new one streams',
+    name: 'the old data directory is removed once the clone is streaming',
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING, upstreamLsn: '0/A0' },
@@ -703,11 +703,11 @@ const rows: readonly Row[] = [
     action: { kind: 'settle' },
   },
   {
-    name: 'a restored copy is kept while there is nothing to do',
+    name: 'a restored copy is kept during a wait task',
     facts: { task: wait, postgres: stopped(false), marks: withCopy },
   },
   {
-    name: 'a restored copy gives way to the data when the cluster is new, and nobody can accept it',
+    name: 'a restore is rolled back if the cluster state has been recreated',
     facts: { task: wait, term: 0, postgres: stopped(false), marks: withCopy },
     action: { kind: 'leave-restored' },
   },
@@ -720,55 +720,58 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'a primary notes its term',
+    name: 'a primary records its term',
     facts: { task: primary(), postgres: runsPrimary, term: 5 },
     action: { kind: 'note-term', term: 5 },
   },
   {
-    name: 'a primary that is to be a standby stops first',
+    name: 'a primary is stopped before it becomes a standby',
     facts: { task: standby, postgres: runsPrimary },
     action: { kind: 'stop' },
   },
   {
-    name: 'a standby of another database cluster is refused',
+    name: 'an upstream with a different system identifier is rejected',
     facts: { task: { ...standby, upstream: { ...UPSTREAM, systemIdentifier: '8' } } },
     problem: 'UpstreamForeign',
   },
   {
-    name: 'a standby without data is not invented',
+    name: 'a standby does not start on an empty volume',
     facts: { task: standby, ...empty },
     problem: 'VolumeEmpty',
   },
-  { name: 'a standby that follows rests', facts: { task: standby, postgres: runsStandby } },
   {
-    name: 'a standby gets ready for its promotion',
+    name: 'a fully configured standby needs no action',
+    facts: { task: standby, postgres: runsStandby },
+  },
+  {
+    name: 'a standby prepares for its promotion',
     facts: { task: { ...standby, isRoleChanging: true }, postgres: runsStandby },
     action: { kind: 'get-ready', isAboutToChange: true },
   },
   {
-    name: 'a standby that is not promoted after all takes that back',
+    name: 'a standby undoes its preparation if the promotion is cancelled',
     facts: { task: standby, postgres: runsStandby, isReadyToChange: true },
     action: { kind: 'get-ready', isAboutToChange: false },
   },
   {
-    name: 'a standby leaves its upstream before it answers',
+    name: 'a standby detaches from its upstream before answering a roll call',
     facts: { task: standby, postgres: runsStandby, isToLeave: true },
     action: { kind: 'leave-upstream' },
   },
   {
-    name: 'a standby that has left follows nobody',
+    name: 'a detached standby does not reconnect',
     facts: {
       ...{ task: standbyAt('10.0.0.7'), postgres: runsStandby, upstream: null },
       ...{ isToLeave: true, hasLeft: true },
     },
   },
   {
-    name: 'a standby that has left is started again as it is',
+    name: 'a detached standby restarts without an upstream',
     facts: { task: standby, postgres: stopped(true), upstream: null, isToLeave: true },
     action: { kind: 'start-standby', upstream: null },
   },
   {
-    name: 'a standby that has left follows again when the call is taken back',
+    name: 'a detached standby reconnects when the roll call is cancelled',
     facts: { task: standby, postgres: runsStandby, upstream: null, hasLeft: true },
     action: { kind: 'follow', upstream: UPSTREAM },
   },
@@ -778,12 +781,12 @@ const rows: readonly Row[] = [
     action: { kind: 'follow', upstream: UPSTREAM },
   },
   {
-    name: 'a standby goes over to another standby',
+    name: 'a standby switches to cascading replication',
     facts: { task: { ...standby, upstream: CASCADED }, postgres: runsStandby },
     action: { kind: 'follow', upstream: CASCADED },
   },
   {
-    name: 'a cascaded standby stays where it is',
+    name: 'a cascaded standby keeps its upstream',
     facts: {
       task: { ...standby, upstream: CASCADED },
       postgres: runsStandby,
@@ -791,7 +794,7 @@ const rows: readonly Row[] = [
     },
   },
   {
-    name: 'a cascaded standby compares itself with another primary when there is one',
+    name: 'a cascaded standby is reconfigured when the primary changes',
     facts: {
       task: { ...standby, upstream: CASCADED },
       postgres: runsStandby,
@@ -800,7 +803,7 @@ const rows: readonly Row[] = [
     action: { kind: 'follow', upstream: CASCADED },
   },
   {
-    name: 'a cascaded standby that its upstream refuses is not rewound: the primary may have what it needs',
+    name: 'a cascaded standby is not rewound after an upstream error, because the primary may have its WAL',
     facts: {
       task: { ...standby, upstream: CASCADED },
       postgres: runsStandby,
@@ -810,16 +813,16 @@ const rows: readonly Row[] = [
     problem: 'TimelineDiverged',
   },
   {
-    name: 'a standby is told where its upstream is',
+    name: 'a standby uses the assigned upstream address',
     facts: { task: standbyAt('10.0.0.7'), postgres: runsStandby },
     action: { kind: 'follow', upstream: at('10.0.0.7') },
   },
   {
-    name: 'a standby stays where it was told, when the next leader does not know it yet',
+    name: 'a standby keeps the upstream address if a new leading operator does not know it',
     facts: { task: standby, postgres: runsStandby, upstream: at('10.0.0.7') },
   },
   {
-    name: 'a standby looks the name up when nobody is at the address',
+    name: 'a standby falls back to the host name if the address is unreachable',
     facts: {
       task: standbyAt('10.0.0.7'),
       postgres: runsStandby,
@@ -829,21 +832,21 @@ const rows: readonly Row[] = [
     action: { kind: 'follow', upstream: UPSTREAM, misledBy: '10.0.0.7' },
   },
   {
-    name: 'a standby does not go back to an address where nobody was',
+    name: 'a standby does not return to an unreachable address',
     facts: { task: standbyAt('10.0.0.7'), postgres: runsStandby, misledBy: '10.0.0.7' },
   },
   {
-    name: 'a standby goes to another address than the one where nobody was',
+    name: 'a standby accepts a new address after an unreachable address',
     facts: { task: standbyAt('10.0.0.8'), postgres: runsStandby, misledBy: '10.0.0.7' },
     action: { kind: 'follow', upstream: at('10.0.0.8') },
   },
   {
-    name: 'a standby that cannot become consistent is told its new upstream while it starts',
+    name: 'a standby that is still starting is configured with its new upstream',
     facts: { task: standby, postgres: { state: 'starting', recoveryBytes: null }, upstream: null },
     action: { kind: 'follow', upstream: UPSTREAM },
   },
   {
-    name: 'a standby drops the slots it had as primary: they would hold back its WAL for ever',
+    name: 'a former primary drops its old slots, which would retain WAL indefinitely',
     facts: {
       task: standby,
       postgres: runsStandby,
@@ -854,7 +857,7 @@ const rows: readonly Row[] = [
     action: { kind: 'ensure-slots', slots: [] },
   },
   {
-    name: 'a standby has its slots let go of the rows that they kept when it was primary',
+    name: 'a former primary releases the xmin of its slots',
     facts: {
       task: { ...standby, slots: ['pgswarm_pg1', 'pgswarm_pg3'] },
       postgres: runsStandby,
@@ -867,7 +870,7 @@ const rows: readonly Row[] = [
   },
 
   {
-    name: 'a standby that does not stream says why',
+    name: 'a standby reports why it is not streaming',
     facts: {
       task: standby,
       postgres: runsStandby,
@@ -876,29 +879,29 @@ const rows: readonly Row[] = [
     problem: 'SlotMissing',
   },
 
-  // stop
-  { name: 'stop is done when stopped', facts: { task: stop } },
+  // The `stop` task.
+  { name: 'stop does nothing on a stopped server', facts: { task: stop } },
   {
-    name: 'stop stops a primary',
+    name: 'stop shuts down a primary',
     facts: { task: stop, postgres: runsPrimary },
     action: { kind: 'stop' },
   },
   {
-    name: 'stop stops what is starting',
+    name: 'stop shuts down a starting server',
     facts: { task: stop, postgres: { state: 'starting', recoveryBytes: null } },
     action: { kind: 'stop' },
   },
   {
-    name: 'stop stops what does not answer',
+    name: 'stop shuts down an unresponsive server',
     facts: { task: stop, postgres: { state: 'unknown' } },
     action: { kind: 'stop' },
   },
   {
-    name: 'stop waits for a stop under way',
+    name: 'stop waits for a shutdown in progress',
     facts: { task: stop, postgres: { state: 'stopping' } },
   },
   {
-    name: 'an action that has just failed is held back',
+    name: 'an action is skipped during its backoff',
     facts: { task: primary() },
     heldBack: ['start-primary'],
   },
@@ -914,7 +917,7 @@ describe('the next action', () => {
   }
 });
 
-describe('an action under way', () => {
+describe('an action in progress', () => {
   const cases: readonly {
     readonly name: string;
     readonly action: Action;
@@ -922,103 +925,103 @@ describe('an action under way', () => {
     readonly superseded: boolean;
   }[] = [
     {
-      name: 'a clone goes on while its upstream is not heard of',
+      name: 'a clone continues during a wait task',
       action: { kind: 'clone', volumeId: 'v1', from: UPSTREAM },
       task: wait,
       superseded: false,
     },
     {
-      name: 'a clone goes on for the same filling',
+      name: 'a clone continues for the same volume ID',
       action: { kind: 'clone', volumeId: 'v1', from: UPSTREAM },
       task: clone,
       superseded: false,
     },
     {
-      name: 'a clone is broken off for another filling',
+      name: 'a clone is aborted for a different volume ID',
       action: { kind: 'clone', volumeId: 'v0', from: UPSTREAM },
       task: clone,
       superseded: true,
     },
     {
-      name: 'a start as primary is broken off by a stop',
+      name: 'a start as primary is aborted by a stop task',
       action: { kind: 'start-primary' },
       task: stop,
       superseded: true,
     },
     {
-      name: 'a start as primary goes on for a changed assignment as primary',
+      name: 'a start as primary continues if the primary task changes',
       action: { kind: 'start-primary' },
       task: primary({ slots: ['pgswarm_pg2'] }),
       superseded: false,
     },
     {
-      name: 'a start as standby is looked at again with every new task',
+      name: 'a start as standby is re-evaluated for each new task',
       action: { kind: 'start-standby', upstream: null },
       task: primary(),
       superseded: true,
     },
     {
-      name: 'a CHECKPOINT is broken off when its switchover is given up',
+      name: 'a CHECKPOINT is aborted when its switchover is cancelled',
       action: { kind: 'checkpoint', changeId: '4-1' },
       task: primary(),
       superseded: true,
     },
     {
-      name: 'a re-clone goes on for its upstream',
+      name: 'a reclone continues for the same upstream',
       action: { kind: 'reclone', upstream: UPSTREAM, because: 'test' },
       task: standby,
       superseded: false,
     },
     {
-      name: 'a re-clone is broken off for another upstream',
+      name: 'a reclone is aborted when the upstream changes',
       action: { kind: 'reclone', upstream: OTHER_UPSTREAM, because: 'test' },
       task: standby,
       superseded: true,
     },
     {
-      name: 'a re-clone that was asked for goes on for its request',
+      name: 'a requested reclone continues while the request exists',
       action: { kind: 'reclone', upstream: UPSTREAM, because: 'test', requestId: 'r7' },
       task: { ...standby, recloneFor: 'r7' },
       superseded: false,
     },
     {
-      name: 'a re-clone that was asked for is broken off when nobody wants it any more',
+      name: 'a requested reclone is aborted when the request is withdrawn',
       action: { kind: 'reclone', upstream: UPSTREAM, because: 'test', requestId: 'r7' },
       task: standby,
       superseded: true,
     },
     {
-      name: 'a rewind is never broken off',
+      name: 'a rewind is never aborted',
       action: { kind: 'rewind', upstream: OTHER_UPSTREAM, because: 'test' },
       task: stop,
       superseded: false,
     },
     {
-      name: 'the removal of an old copy is broken off by a promotion',
+      name: 'removing the old data directory is aborted by a promotion',
       action: { kind: 'settle' },
       task: primary(),
       superseded: true,
     },
     {
-      name: 'a stop is never broken off',
+      name: 'a shutdown is never aborted',
       action: { kind: 'stop' },
       task: primary(),
       superseded: false,
     },
     {
-      name: 'a promotion is never broken off',
+      name: 'a promotion is never aborted',
       action: { kind: 'promote' },
       task: stop,
       superseded: false,
     },
     {
-      name: 'a look at an upstream that is elsewhere by now is broken off',
+      name: 'a comparison is aborted when the upstream address changes',
       action: { kind: 'compare', upstream: at('10.0.0.7'), suspicion: null },
       task: standbyAt('10.0.0.8'),
       superseded: true,
     },
     {
-      name: 'a look at an upstream of which the next leader knows no address goes on',
+      name: 'a comparison continues if the new task has no upstream address',
       action: { kind: 'compare', upstream: at('10.0.0.7'), suspicion: null },
       task: standby,
       superseded: false,

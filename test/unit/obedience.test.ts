@@ -34,29 +34,33 @@ const rows: readonly {
   readonly first?: boolean;
   readonly because?: string;
 }[] = [
-  { name: 'the first one', received: { term: 0, leaderEpoch: 0 }, first: true },
-  { name: 'the same again', received: {} },
+  { name: 'the first assignment', received: { term: 0, leaderEpoch: 0 }, first: true },
+  { name: 'a repeated assignment', received: {} },
   { name: 'a new term', received: { term: 4 } },
   { name: 'a new leader', received: { leaderEpoch: 6 } },
-  { name: 'an older term', received: { term: 2 }, because: 'its term 2 is over' },
+  { name: 'an older term', received: { term: 2 }, because: 'outdated term (term 2,' },
   {
-    name: 'an older term of a newer leader',
+    name: 'an older term from a newer leader',
     received: { term: 2, leaderEpoch: 9 },
     because: 'term 2',
   },
-  { name: 'an older leader', received: { leaderEpoch: 4 }, because: '(epoch 4) was replaced' },
+  {
+    name: 'an older leader',
+    received: { leaderEpoch: 4 },
+    because: 'former leading operator (epoch 4,',
+  },
   {
     name: 'an older leader with a newer term',
     received: { leaderEpoch: 4, term: 9 },
     because: 'epoch 4',
   },
-  { name: 'one for another server', received: { server: 'pg2' }, because: 'it is for pg2' },
-  { name: 'one for another cluster', received: { cluster: 'x' }, first: true, because: 'of x' },
+  { name: 'a different server', received: { server: 'pg2' }, because: 'is for server pg2' },
+  { name: 'a different cluster', received: { cluster: 'x' }, first: true, because: 'of cluster x' },
 ];
 
 describe('an assignment', () => {
   for (const { name, received, first = false, because = null } of rows) {
-    it(`is ${because === null ? 'obeyed' : 'ignored'}: ${name}`, () => {
+    it(`is ${because === null ? 'accepted' : 'ignored'}: ${name}`, () => {
       const found = disobedience(assignment(received), first ? null : assignment(), assignment());
       if (because === null) expect(found).to.equal(null);
       else expect(found).to.include(because);
@@ -64,40 +68,40 @@ describe('an assignment', () => {
   }
 });
 
-describe('a task of a later version', () => {
-  it('is to wait, and says why', () => {
+describe('task compatibility', () => {
+  it('replaces an unknown task with a wait task that explains the reason', () => {
     const task = { kind: 'hibernate' } as unknown as Assignment['task'];
     expect(understood(assignment({ task })).task).to.deep.equal({
       kind: 'wait',
       because:
-        'the operator is of a later version and asks for "hibernate", which this one does not know',
+        'a newer operator assigned the task "hibernate", which this version of the instance manager does not support',
     });
   });
 
-  it('is nothing that this version knows', () => {
+  it('leaves a known task unchanged', () => {
     const known = assignment({ task: { kind: 'stop', because: 'test' } });
     expect(understood(known)).to.equal(known);
   });
 });
 
-describe('another contract', () => {
+describe('a new lease contract', () => {
   const under = (ttlMs: number, ...peers: readonly string[]): Partial<Assignment> => ({
     task: primaryWith({ contract: { ttlMs, peers } }),
   });
   const before = assignment(under(5000, 'pg2'));
   const cases: readonly (readonly [string, Partial<Assignment>, number | null, boolean])[] = [
-    ['has one more peer, without a lease', under(5000, 'pg2', 'pg3'), null, true],
+    ['adds a peer, without a lease', under(5000, 'pg2', 'pg3'), null, true],
     ['has shorter leases, without a lease', under(4000, 'pg2'), null, true],
     ['comes with a lease', under(5000, 'pg2', 'pg3'), 4000, false],
-    ['comes with the last of a leader that cannot renew', under(5000, 'pg2', 'pg3'), 700, true],
-    ['comes with a whole short lease', under(2000, 'pg2', 'pg3'), 2000, false],
-    ['is the same', under(5000, 'pg2'), null, false],
-    ['is none at all', { task: primaryWith() }, null, false],
+    ['comes with a lease that is about to expire', under(5000, 'pg2', 'pg3'), 700, true],
+    ['comes with a short but full-length lease', under(2000, 'pg2', 'pg3'), 2000, false],
+    ['is unchanged', under(5000, 'pg2'), null, false],
+    ['disables leases', { task: primaryWith() }, null, false],
     ['belongs to a new term', { ...under(4000, 'pg3'), term: 4 }, null, false],
-    ['is for one that is to stop', { task: { kind: 'stop', because: '' } }, null, false],
+    ['is replaced by a stop task', { task: { kind: 'stop', because: '' } }, null, false],
   ];
   for (const [name, changes, leaseMs, isTooEarly] of cases) {
-    it(`${name}: ${isTooEarly ? 'waits for one' : 'is obeyed'}`, () => {
+    it(`${name}: ${isTooEarly ? 'deferred' : 'accepted'}`, () => {
       expect(isPremature(assignment(changes), before, leaseMs)).to.equal(isTooEarly);
     });
   }

@@ -29,57 +29,58 @@ const rows: readonly {
   readonly rung: RungName;
   readonly because: string;
 }[] = [
-  { name: 'nothing of its own: starts as it is', facts: {}, rung: 'start', because: '' },
+  { name: 'starts a server that has not diverged', facts: {}, rung: 'start', because: '' },
   {
-    name: 'WAL of its own: rewound',
+    name: 'rewinds a diverged server',
     facts: { standing: DIVERGED },
     rung: 'rewind',
-    because: 'its WAL goes on beyond 0/3000060, where pg2 left timeline 1',
+    because: 'the local WAL extends past 0/3000060, where pg2 forked from timeline 1',
   },
   {
-    name: 'WAL of its own, and the rewind has failed: cloned again, for both reasons',
+    name: 'reclones a diverged server after a failed rewind, and gives both reasons',
     facts: { standing: DIVERGED, failed: { rewind: 'pg_rewind: no' } },
     rung: 'reclone',
-    because: 'its WAL goes on beyond 0/3000060, where pg2 left timeline 1; pg_rewind: no',
+    because:
+      'the local WAL extends past 0/3000060, where pg2 forked from timeline 1; pg_rewind: no',
   },
   {
-    name: 'rewound by half: cloned again, whatever is known besides',
+    name: 'always reclones a partially rewound server',
     facts: { isHalfRewound: true, standing: DIVERGED },
     rung: 'reclone',
     because:
-      'a rewind was cut short, so that the data directory cannot be started; ' +
-      'it cannot be rewound again either',
+      'an interrupted rewind left the data directory unusable; ' +
+      'an interrupted rewind cannot be retried',
   },
   {
-    name: 'WAL that the upstream has not any more: cloned again',
+    name: 'reclones if the upstream has removed required WAL',
     facts: { standing: OUTRUN },
     rung: 'reclone',
     because:
-      'pg2 does not have the WAL segment 000000010000000000000003 any more; ' +
-      'a rewind would not change that',
+      'pg2 has already removed WAL segment 000000010000000000000003; ' +
+      'pg_rewind cannot fix this problem',
   },
   {
-    name: 'nothing of its own, but it could not follow: cloned again',
+    name: 'reclones a server that has not diverged but cannot replicate',
     facts: { failed: { start: 'not in this history' } },
     rung: 'reclone',
-    because: 'not in this history; a rewind would not change that',
+    because: 'not in this history; pg_rewind cannot fix this problem',
   },
   {
-    name: 'a rewind that failed before does not keep it from starting',
+    name: 'starts a server despite an earlier failed rewind',
     facts: { failed: { rewind: 'pg_rewind: no' } },
     rung: 'start',
     because: '',
   },
 ];
 
-describe('the rejoin ladder', () => {
+describe('rejoin method selection', () => {
   for (const { name, facts: changes, rung, because } of rows) {
     it(name, () => {
       expect(nextRung(facts(changes))).to.deep.equal({ name: rung, because });
     });
   }
 
-  it('never starts what has WAL of its own or was rewound by half, whatever has failed', () => {
+  it('never starts a diverged or partially rewound server, regardless of earlier failures', () => {
     const standings: readonly Standing[] = [DIVERGED, OUTRUN, { kind: 'aligned' }];
     const failures: readonly Rejoin['failed'][] = [
       ...[{}, { start: 's' }, { rewind: 'r' }, { start: 's', rewind: 'r' }],
@@ -97,13 +98,13 @@ describe('the rejoin ladder', () => {
   });
 });
 
-describe('what is known of the way back', () => {
+describe('the rejoin state', () => {
   const known: Rejoin = {
     ...{ upstream: UPSTREAM, standing: null, suspicion: 'removed', isAcquitted: false },
     failed: { rewind: 'no' },
   };
 
-  it('is of one upstream only', () => {
+  it('is reset when the upstream changes', () => {
     expect(rejoinOf(known, { ...UPSTREAM, slot: 'another' })).to.equal(known);
     expect(rejoinOf(known, { ...UPSTREAM, server: 'pg3' })).to.deep.include({
       ...{ suspicion: null, failed: {} },
@@ -111,18 +112,18 @@ describe('what is known of the way back', () => {
     expect(rejoinOf(null, UPSTREAM).standing).to.equal(null);
   });
 
-  it('a suspicion without a reason is believed the second time', () => {
+  it('rules out a plain start after the second unexplained failure', () => {
     const once = afterComparison(known, { kind: 'aligned' });
     expect(once).to.deep.include({ suspicion: null, isAcquitted: true, failed: known.failed });
     const twice = afterComparison({ ...once, suspicion: 'again' }, { kind: 'aligned' });
     expect(twice.failed).to.deep.equal({ rewind: 'no', start: 'again' });
   });
 
-  it('a suspicion with a reason is left to the ladder', () => {
+  it('records a comparison result that explains the failure', () => {
     expect(afterComparison(known, OUTRUN)).to.deep.equal({ ...known, standing: OUTRUN });
   });
 
-  it('is nothing of note when a server starts for the first time', () => {
+  it('has no findings at the first start', () => {
     const first = afterComparison(rejoinOf(null, UPSTREAM), { kind: 'aligned' });
     expect(isOfNote(first)).to.equal(true);
     expect(isOfNote(beforeStart(first))).to.equal(false);

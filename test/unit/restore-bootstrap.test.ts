@@ -1,4 +1,4 @@
-/** A cluster that begins with another one's data: what its spec says, and what follows from it. */
+/** Tests the validation and behaviour of a cluster that is bootstrapped from another's archive. */
 import { expect } from 'chai';
 import { validate } from '../../src/adapters/files/documents';
 import { assignmentIn } from '../../src/core/assignment';
@@ -67,46 +67,46 @@ describe('spec.bootstrap.restore', () => {
       name: 'no archive',
       restore: { target: TARGET },
       path: '',
-      message: /does not say whose archive/,
+      message: /the source archive is not fully specified/,
     },
     {
       name: 'a cluster without its server',
       restore: { from: 'shop', target: TARGET },
       path: '',
-      message: /does not say whose archive/,
+      message: /the source archive is not fully specified/,
     },
     {
       name: 'two archives',
       restore: { from: 'shop', server: 'pg1', volume: 'backup', target: TARGET },
       path: '',
-      message: /names an archive twice/,
+      message: /`volume` cannot be combined with `from` or `server`/,
     },
     {
       name: 'itself',
       restore: { from: 'orders', server: 'pg9', target: TARGET },
       path: '.from',
-      message: /"orders" is this cluster itself/,
+      message: /from its own archive \("orders"\)/,
     },
     {
       name: 'its own volume',
       restore: { volume: 'pgswarm.orders.pg1.archive', target: TARGET },
       path: '.volume',
-      message: /is this cluster itself/,
+      message: /from its own archive/,
     },
     {
-      name: 'no point',
+      name: 'no recovery target',
       restore: { from: 'shop', server: 'pg1', target: {} },
       path: '.target',
-      message: /does not say to which point/,
+      message: /no recovery target is specified/,
     },
     {
-      name: 'two points',
+      name: 'two recovery targets',
       restore: { from: 'shop', server: 'pg1', target: { ...TARGET, xid: 731 } },
       path: '.target',
-      message: /names 2 points: time, xid/,
+      message: /2 recovery targets are specified: time, xid/,
     },
     {
-      name: 'a time without its zone',
+      name: 'a timestamp without a time zone',
       restore: { from: 'shop', server: 'pg1', target: { time: '2026-11-21 17:14' } },
       path: '.target.time',
       message: /has no time zone/,
@@ -115,11 +115,11 @@ describe('spec.bootstrap.restore', () => {
       name: 'an action, which is always promote',
       restore: { from: 'shop', server: 'pg1', target: { ...TARGET, action: 'pause' } },
       path: '.target.action',
-      message: /no field "action"/,
+      message: /unknown field "action"/,
     },
   ];
   for (const { name, restore, path, message } of wrong) {
-    it(`is refused with ${name}`, () => {
+    it(`is rejected with ${name}`, () => {
       const { spec, findings } = validate(documentWith(restore));
       expect(spec).to.equal(null);
       expect(findings).to.have.lengthOf(1);
@@ -130,7 +130,7 @@ describe('spec.bootstrap.restore', () => {
 });
 
 describe('a cluster with spec.bootstrap.restore', () => {
-  it('has the archive of the other one beside its first server, read only', () => {
+  it('mounts the source archive read-only on its first server', () => {
     const { services } = desiredObjects(plainSpec({ bootstrap }), {
       ...surroundings,
       first: 'pg1',
@@ -148,11 +148,11 @@ describe('a cluster with spec.bootstrap.restore', () => {
     expect(situation.state?.primary).to.equal('pg1');
     const messages = situation.state?.events.map(({ message }) => message).join('\n');
     expect(messages).to.match(
-      /pg1 has been restored from pgswarm\.shop\.pg1\.archive, to 2026-11-21T17:14:59Z, .* no backup yet: pgswarm backup orders/,
+      /pg1 was restored from pgswarm\.shop\.pg1\.archive, to 2026-11-21T17:14:59Z, .* no backup yet, so run: pgswarm backup orders/,
     );
   });
 
-  it('restarts nobody when the archive is not needed any more, whoever is primary', () => {
+  it('restarts no server when the source archive is no longer needed', () => {
     const { situation } = settle(empty({ bootstrap }));
     const services = situation.observation.swarm?.services ?? [];
     expect(services.map(({ spec }) => mountsOf({ spec }).length)).to.deep.equal([4, 3]);
@@ -167,7 +167,7 @@ describe('a cluster with spec.bootstrap.restore', () => {
     expect(decide({ ...situation, record }).rule).to.not.equal('service-update');
   });
 
-  it('lets go of it when the service is updated anyway', () => {
+  it('unmounts the source archive at the next service update', () => {
     const { situation } = settle(empty({ bootstrap }));
     const { steps, rule } = decide(withState(situation, { image: 'pgswarm:newer' }));
     expect(rule).to.equal('service-update');
@@ -177,19 +177,19 @@ describe('a cluster with spec.bootstrap.restore', () => {
     expect(services.flatMap(mountsOf)).to.not.deep.include(SOURCE);
   });
 
-  it('takes another volume before it has data', () => {
+  it('accepts a different source volume before it has data', () => {
     const other = { restore: { ...ORDER, volume: 'another' } };
     expect(decide(withSpec(heard(), { bootstrap: other })).rule).to.equal('service-update');
   });
 
-  it('stays where it began, whoever is declared meanwhile', () => {
+  it('keeps restoring on the same server if the declared primary changes', () => {
     const begun = withSpec(afterRecord(heard()), { primary: 'pg2' });
     const [pg1, pg2] = viewOf(begun, begun.state!).desired?.services.map(mountsOf) ?? [];
     expect(pg1).to.deep.include(SOURCE);
     expect(pg2).to.not.deep.include(SOURCE);
   });
 
-  it('breaks a restore off when another point is wanted', () => {
+  it('aborts the restore if the request changes', () => {
     const task = { kind: 'initialise', volumeId: 'v1', restore: ORDER } as const;
     expect(isSuperseded(task, structuredClone(task))).to.equal(false);
     const later = { ...ORDER, backup: 'b2' };
@@ -197,7 +197,7 @@ describe('a cluster with spec.bootstrap.restore', () => {
   });
 });
 
-/** Every server has said that its volume is empty. */
+/** Returns the situation in which every server has reported an empty volume. */
 function heard(): Situation {
   const found: Situation[] = [];
   settle(empty({ bootstrap }), (situation, { rule }) => {

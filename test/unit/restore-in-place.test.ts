@@ -1,6 +1,6 @@
 /**
- * A restore in place may be cut short between any two steps, and so may be whatever goes on with it.
- * Until it is accepted the data from before is there; pgdata is always one whole copy.
+ * An in-place restore, and the recovery from a crash, can be interrupted between any two steps. The
+ * original data must survive until the restore is accepted, and pgdata must always be complete.
  */
 import { existsSync, promises as files } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -23,7 +23,7 @@ import { openVolume } from '../../src/instance/volume/volume';
 import { failureOf } from '../support/failure';
 import { addTablespace, tablespaceOf } from '../support/tablespace-of';
 
-/** Where there is one: no crash of the machine is tried here, and syncing takes its time. */
+/** Use tmpfs if available, because syncing is slow and these tests do not simulate power loss. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const OWNER = { cluster: 'orders', server: 'pg1' };
 const TAG = { ...OWNER, systemIdentifier: '7', volumeId: 'v1' };
@@ -41,7 +41,7 @@ const noteOf = (id: string) => ({
   startedAt: '2026-11-21T18:00:00Z',
 });
 
-describe('a restore in place', () => {
+describe('an in-place restore', () => {
   let volume: string;
   const sandbox = createSandbox();
 
@@ -61,7 +61,7 @@ describe('a restore in place', () => {
     await place('pgdata', 'present');
   }
 
-  /** A data directory that is told apart by its content. */
+  /** Creates a data directory that can be identified by its contents. */
   async function place(name: string, copy: string): Promise<void> {
     await mkdir(join(volume, name));
     await writeFile(join(volume, name, 'PG_VERSION'), copy);
@@ -69,7 +69,7 @@ describe('a restore in place', () => {
     await addTablespace(volume, name, copy);
   }
 
-  /** With its tablespace, which has to be of the same copy. */
+  /** Identifies a data directory, and checks that its tablespace belongs to the same copy. */
   const copyIn = async (name: string): Promise<string | null> => {
     const copy = await readFile(join(volume, name, 'PG_VERSION'), 'utf8').catch(() => null);
     if (copy === null) return null;
@@ -82,7 +82,7 @@ describe('a restore in place', () => {
     await restoreInPlace(volume, noteOf(id));
   }
 
-  /** What is in the volume once a manager has opened it, as one line. */
+  /** Opens the volume and summarizes its contents in one line. */
   async function opened(): Promise<string> {
     expect((await openVolume(volume, OWNER)).kind).to.equal('tagged');
     const phase = (await readRestoreNote(volume))?.phase ?? 'none';
@@ -93,7 +93,9 @@ describe('a restore in place', () => {
     return [await copyIn('pgdata'), ...others, phase].join(', ');
   }
 
-  /** Lets so many changes pass; true when that was enough. */
+  /**
+   * Simulates a crash after `changesMax` file operations. Returns true if `work` completed first.
+   */
   async function crashesAfter(changesMax: number, work: () => Promise<unknown>): Promise<boolean> {
     let changes = 0;
     for (const name of ['rename', 'rm'] as const) {
@@ -119,20 +121,20 @@ describe('a restore in place', () => {
     readonly name: string;
     readonly before: () => Promise<void>;
     readonly act: () => Promise<unknown>;
-    /** What it was, should nothing have happened, and what it is when all has. */
+    /** The volume's contents before (`from`) and after (`to`) the operation. */
     readonly from: string;
     readonly to: string;
   }
   const rows: readonly Row[] = [
     {
-      name: 'sets the present data aside',
+      name: 'sets the current data aside',
       before: async () => await place('pgdata.new', 'first'),
       act: async () => await restoreInPlace(volume, noteOf('first')),
       from: NONE,
       to: RESTORED('first'),
     },
     {
-      name: 'tries another point, and keeps what was there at first',
+      name: 'switches to a second target and keeps the original data',
       before: async () => {
         await restore('first');
         await place('pgdata.new', 'second');
@@ -142,14 +144,14 @@ describe('a restore in place', () => {
       to: RESTORED('second'),
     },
     {
-      name: 'goes back',
+      name: 'rolls back',
       before: async () => await restore('first'),
       act: async () => await goBack(volume),
       from: RESTORED('first'),
       to: NONE,
     },
     {
-      name: 'goes back after a second point',
+      name: 'rolls back after a second target',
       before: async () => {
         await restore('first');
         await restore('second');
@@ -167,7 +169,7 @@ describe('a restore in place', () => {
     },
   ];
   for (const { name, before, act, from, to } of rows) {
-    it(`${name}, or has not, wherever it is cut short`, async () => {
+    it(`${name} atomically, despite a crash at any step`, async () => {
       const seen = new Set<string>();
       for (let [first, isOver] = [0, false]; !isOver; first += 1) {
         for (let second = 0; second <= 6; second += 1) {
@@ -185,7 +187,7 @@ describe('a restore in place', () => {
     });
   }
 
-  it('begun by an earlier version leaves the tablespace that both share where it is', async () => {
+  it('does not move a shared tablespace if an earlier version started the restore', async () => {
     await mkdir(join(volume, 'pgdata.before-restore', 'pg_tblspc'), { recursive: true });
     const place = await files.readlink(join(volume, 'pgdata', 'pg_tblspc', '16400'));
     await files.symlink(place, join(volume, 'pgdata.before-restore', 'pg_tblspc', '16400'));
@@ -195,7 +197,7 @@ describe('a restore in place', () => {
     expect(await tablespaceOf(volume, 'pgdata')).to.equal('present');
   });
 
-  it('the copy is told where to stop', async () => {
+  it('configures the recovery target in the copy', async () => {
     await begin();
     await place('pgdata.new', 'first');
     await prepareRecovery(join(volume, 'pgdata.new'), "recovery_target_name = 'a'\n");
@@ -214,7 +216,7 @@ describe('a restore in place', () => {
     expect(await readdir(join(volume, 'pgdata'))).not.to.include('pgswarm-restore.conf');
   });
 
-  it('can be tried again at once after it was cut short', async () => {
+  it('can be retried immediately after an interruption', async () => {
     for (let changes = 0; changes < 12; changes += 1) {
       await begin();
       await place('pgdata.new', 'first');
@@ -228,25 +230,25 @@ describe('a restore in place', () => {
     }
   });
 
-  it('a copy that no note wants is thrown away', async () => {
+  it('deletes a restored copy that has no restore state', async () => {
     await place('pgdata.restored', 'stray');
     expect(await opened()).to.equal(NONE);
   });
 
-  it('a data directory that was taken away meanwhile is missed', async () => {
+  it('detects a data directory that was removed externally', async () => {
     await restore('first');
     await rm(join(volume, 'pgdata'), { recursive: true });
     expect((await openVolume(volume, OWNER)).kind).to.equal('foreign');
     expect(await copyIn('pgdata.before-restore')).to.equal('present');
   });
 
-  it('there is nothing to decide without a restore', async () => {
+  it('cannot be accepted or rolled back unless it is in progress', async () => {
     expect((await failureOf(goBack(volume))).code).to.equal('NotRestoring');
     expect((await failureOf(acceptRestore(volume))).code).to.equal('NotRestoring');
     expect(await opened()).to.equal(NONE);
   });
 
-  it('what no archive has is found before it is set aside', async () => {
+  it('finds unarchived WAL before setting the data aside', async () => {
     const wal = join(volume, 'pgdata', 'pg_wal');
     const segment = (number: number): string => `0000000200000000000000${number}`;
     await mkdir(join(wal, 'archive_status'), { recursive: true });
@@ -254,14 +256,14 @@ describe('a restore in place', () => {
       [segment(10), '.done'],
       [segment(11), '.ready'],
       ['00000002.history', '.ready'],
-      // In use, and one that is kept for later under a new name.
+      // These are the open segment and a recycled segment.
       [segment(12), null],
       [segment(13), null],
     ] as const) {
       await writeFile(join(wal, name), '');
       if (status !== null) await writeFile(join(wal, 'archive_status', `${name}${status}`), '');
     }
-    // Its file is gone: nobody can archive it any more.
+    // This segment no longer exists, so it cannot be archived.
     await writeFile(join(wal, 'archive_status', `${segment(9)}.ready`), '');
     const found = await unarchivedWal(join(volume, 'pgdata'));
     expect(found.map(({ name }) => name)).to.deep.equal([
@@ -272,7 +274,7 @@ describe('a restore in place', () => {
     expect(found.at(-1)?.path).to.equal(join(wal, segment(12)));
   });
 
-  it('comes to rest from whatever is there, and never gives up the only data', () => {
+  it('terminates from any state and never deletes the only copy of the data', () => {
     const { data, rubbish, restored, before } = RESTORE_NAMES;
     const phases: readonly (RestorePhase | null)[] = [
       ...[null, 'swapping', 'restored', 'going back', 'accepting'],
@@ -294,7 +296,7 @@ describe('a restore in place', () => {
             names = names.filter((name) => name !== RESTORE_NAMES[step.name]);
           }
           if (step.kind === 'rename') {
-            // Onto a directory that is there rename(2) fails.
+            // rename(2) fails if the target directory exists.
             expect(names).to.include(RESTORE_NAMES[step.from]);
             expect(names).not.to.include(RESTORE_NAMES[step.to]);
             names = [

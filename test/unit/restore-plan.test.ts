@@ -9,7 +9,9 @@ import { archive, HOUR_MS, left, MORNING_MS, position } from './archive-world';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
-/** Half a segment and half an hour long, `at` in both. */
+/**
+ * Builds a backup that starts at segment and hour `at`, and spans half a segment and half an hour.
+ */
 const stored = (
   id: string,
   at: number,
@@ -47,7 +49,7 @@ const BRANCHED = {
   histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
 };
 
-describe('the plan of a restore', () => {
+describe('restore planning', () => {
   it('names damaged segments in a refusal, unless they precede all backups', async () => {
     const parsed = parseTarget({ latest: true });
     if (parsed.kind === 'findings') throw new Error('invalid target');
@@ -70,58 +72,62 @@ describe('the plan of a restore', () => {
     readonly backup?: string;
     readonly contents?: ArchiveContentsHere;
     readonly backups?: readonly CataloguedBackup[];
-    /** Backups in their order, timeline, end of the WAL in segments; or words of the refusal. */
+    /** The expected backups, timeline and end of WAL in segments, or part of the expected error. */
     readonly plan: readonly [readonly string[], number, number] | string;
   }[] = [
-    { name: 'the newest for everything', target: { latest: true }, plan: [['c'], 1, 21] },
     {
-      name: 'before the first backup',
+      name: 'uses the newest backup for the latest target',
+      target: { latest: true },
+      plan: [['c'], 1, 21],
+    },
+    {
+      name: 'rejects a target before the first backup',
       target: { time: hour(1.25) },
-      plan: 'is before the first usable backup. On timeline 1 the earliest point is 0/1800000',
+      plan: 'is before the end of the oldest usable backup. The recovery window on timeline 1 starts at 0/1800000',
     },
     {
-      name: 'after the last WAL',
+      name: 'rejects a target after the end of WAL',
       target: { lsn: position(21.5) },
-      plan: "WAL position 0/15800000 is not in reach: the archive's WAL ends at 0/15000000",
+      plan: '(LSN 0/15800000) is unreachable: the archived WAL ends at 0/15000000',
     },
     {
-      name: 'in a hole',
+      name: 'rejects an LSN in a WAL gap',
       target: { lsn: position(8) },
       contents: { ...WORLD, inventory: archive([1, 0, 6], [1, 9, 20]) },
-      plan: 'replay ends at 0/7000000, where the archive lacks 2 segments',
+      plan: 'replay ends at 0/7000000 because the archive is missing 2 segments',
     },
     {
-      name: 'behind a hole of which a time tells nothing: recovery finds out',
+      name: 'accepts a time that may be after a WAL gap',
       target: { time: hour(9) },
       contents: { ...WORLD, inventory: archive([1, 0, 6], [1, 9, 20]) },
       plan: [['b'], 1, 21],
     },
     {
-      name: 'a restore point of which nobody knows: the older ones, too',
+      name: 'includes older backups for a restore point of unknown position',
       target: { name: 'before-migration' },
       plan: [['c', 'b', 'a'], 1, 21],
     },
     {
-      name: 'a restore point, and the backup for it',
+      name: 'uses the specified backup for a restore point',
       target: { name: 'before-migration' },
       backup: 'b',
       plan: [['b'], 1, 21],
     },
     {
-      name: 'on the newest timeline, by its number',
+      name: 'resolves the latest timeline to its number',
       target: { latest: true },
       contents: BRANCHED,
       plan: [['b'], 3, 9],
     },
     {
-      name: 'on an abandoned timeline',
+      name: 'restores to an abandoned timeline',
       target: { lsn: position(15), timeline: 2 },
       contents: BRANCHED,
       backups: [...BACKUPS, stored('d', 12, { timeline: 2 })],
       plan: [['d'], 2, 21],
     },
     {
-      name: 'on the timeline of the backup',
+      name: "restores along the backup's own timeline",
       target: { latest: true, timeline: 'current' },
       backup: 'a',
       contents: BRANCHED,
@@ -129,13 +135,13 @@ describe('the plan of a restore', () => {
       plan: [['a'], 1, 10],
     },
     {
-      name: 'the backup alone, of which no WAL is archived yet',
+      name: 'restores a backup without archived WAL to the immediate target',
       target: { immediate: true },
       contents: { ...WORLD, inventory: archive([1, 0, 9]) },
       plan: [['c'], 1, 10.5],
     },
     {
-      name: 'neither a dump nor one that is damaged',
+      name: 'skips dumps and damaged backups',
       target: { latest: true },
       backups: [
         stored('a', 1),
@@ -144,7 +150,12 @@ describe('the plan of a restore', () => {
       ],
       plan: [['a'], 1, 21],
     },
-    { name: 'no backup', target: { latest: true }, backups: [], plan: 'there is no backup' },
+    {
+      name: 'fails if there is no backup',
+      target: { latest: true },
+      backups: [],
+      plan: 'the archive contains no backup',
+    },
   ];
   for (const { name, target: document, backup = null, plan: expected, ...world } of rows) {
     it(name, async () => {

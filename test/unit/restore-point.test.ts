@@ -1,4 +1,4 @@
-/** Where a restore will stop, as it is seen in the WAL before anything is touched. */
+/** Tests the WAL search that locates the recovery target before a restore changes anything. */
 import { expect } from 'chai';
 import { segmentAt, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
@@ -11,7 +11,9 @@ import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
-/** A transaction every half hour, which is every half segment; its number is that of the half hour. */
+/**
+ * One transaction commits every half hour and every half segment, with consecutive IDs from 100.
+ */
 const ENDS: readonly WalMark[] = Array.from({ length: 38 }, (_, index) => ({
   kind: 'end',
   lsn: position(index / 2 + 0.25),
@@ -23,7 +25,7 @@ const MARKS: readonly WalMark[] = [
   ...ENDS,
   { kind: 'running', lsn: position(0.1), xids: [] },
   { kind: 'name', lsn: position(2.1), name: 'early' },
-  // A database is dropped by 124, from 12.05 on; its commit is at 12.25.
+  // Transaction 124 starts dropping a database at position 12.05 and commits at 12.25.
   { kind: 'running', lsn: position(11.8), xids: [] },
   { kind: 'changed in place', lsn: position(12.05), row: '1664/0/1262 0 4' },
   { kind: 'deleted', lsn: position(12.06), row: '1664/0/1262 0 4', xid: '124' },
@@ -67,7 +69,7 @@ const plan = async (document: TargetDocument, nowMs: number | null): Promise<Res
   );
 };
 
-describe('the point of a restore', () => {
+describe('the recovery target search', () => {
   const NOW_MS = MORNING_MS + 30 * HOUR_MS;
   const rows: readonly {
     readonly name: string;
@@ -81,20 +83,23 @@ describe('the point of a restore', () => {
       plan: { backups: ['b'], isBehindAll: false, caveat: null },
     },
     {
-      name: 'a quiet moment',
+      name: 'a time after the last commit',
       target: { time: hour(25) },
-      plan: { isBehindAll: true, caveat: 'nothing was committed after that: all WAL is replayed' },
+      plan: {
+        isBehindAll: true,
+        caveat: 'no transactions were committed after the recovery target, so all WAL is replayed',
+      },
     },
     {
-      name: 'a moment of which nobody knows whether it was quiet',
+      name: 'a time after the last commit in a possibly incomplete archive',
       target: { time: hour(25) },
       nowMs: null,
-      plan: /so some before it may be missing, too: choose latest/,
+      plan: /so earlier commits may also be missing\. Use the recovery target "latest"/,
     },
     {
-      name: 'the future',
+      name: 'a time in the future',
       target: { time: hour(31) },
-      plan: /is in the future: here it is .*\. On timeline 1 the earliest point is/,
+      plan: /is in the future \(the current server time is .*\)\. The recovery window on timeline 1 starts at/,
     },
     { name: 'a transaction', target: { xid: '130' }, plan: { backups: ['b'], caveat: null } },
     {
@@ -103,16 +108,24 @@ describe('the point of a restore', () => {
       plan: { backups: ['a'], caveat: null },
     },
     { name: 'an old restore point', target: { name: 'early' }, plan: { backups: ['a'] } },
-    { name: 'no such transaction', target: { xid: '999' }, plan: /999 is not in the WAL/ },
-    { name: 'no such restore point', target: { name: 'late' }, plan: /"late" is not in the WAL/ },
     {
-      name: 'behind the last record',
+      name: 'an unknown transaction',
+      target: { xid: '999' },
+      plan: /999 was not found in the WAL/,
+    },
+    {
+      name: 'an unknown restore point',
+      target: { name: 'late' },
+      plan: /"late" was not found in the WAL/,
+    },
+    {
+      name: 'an LSN after the last record',
       target: { lsn: position(19.9) },
       plan: { isBehindAll: true },
     },
   ];
   for (const { name, target, nowMs, plan: expected } of rows) {
-    it(`is found, or not: ${name}`, async () => {
+    it(`handles ${name}`, async () => {
       const planning = plan(target, nowMs === null ? null : NOW_MS);
       if (!(expected instanceof RegExp)) {
         expect(await planning).to.deep.include(expected);
@@ -124,13 +137,13 @@ describe('the point of a restore', () => {
     });
   }
 
-  it('is moved to where a DROP DATABASE began that was under way, and so may be the backup', async () => {
+  it('stops before a DROP DATABASE in progress, using an older backup if necessary', async () => {
     const { target, backups, caveat } = await plan({ xid: '124', exclusive: true }, NOW_MS);
     expect(target.point).to.deep.equal({ kind: 'lsn', lsn: position(12.05) });
     expect(target.isExclusive).to.equal(true);
     expect(backups).to.deep.equal(['a']);
     expect(caveat).to.match(
-      /a DROP DATABASE was under way there .* nothing was committed in between/,
+      /a DROP DATABASE was in progress .* no transactions were committed between these two positions/,
     );
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Retention on a real file system: backups that hold next to nothing, segments of a few bytes. Killed at
- * every step of its work it leaves what can be restored, and goes on after the next start.
+ * Tests retention on a real file system with minimal backups and segments. After a crash at any
+ * step, the remaining backups must be restorable and retention must resume.
  */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -34,7 +34,7 @@ const segmentBytes = 16 * 1024 ** 2;
 const log = createLogger({ silent: true });
 const RULES = { keep: 1, maxAgeMs: null };
 
-/** One archive volume, with what works on it. */
+/** An archive volume and the components that use it. */
 class Volume implements WalBeside {
   readonly path = mkdtempSync(join(tmpdir(), 'pgswarm-retention-'));
   readonly closed = new AbortController();
@@ -46,7 +46,7 @@ class Volume implements WalBeside {
   floors: readonly WalVerdict[] | null = null;
   isPaused = false;
 
-  /** As after a start of the instance manager. */
+  /** Opens the volume as the instance manager does at startup. */
   async open(): Promise<void> {
     this.catalogue = await BackupCatalogue.open({ volume: this.path, systemIdentifier: SYSTEM });
     this.store = new ArchiveStore({
@@ -95,7 +95,7 @@ class Volume implements WalBeside {
     for (const name of names) {
       writeFileSync(path, name);
       const file = parseWalFile(name);
-      if (file === null) throw new Error(`${name} is no WAL file`);
+      if (file === null) throw new Error(`invalid WAL file name: ${name}`);
       await this.store.put(file, path);
     }
     rmSync(path);
@@ -140,7 +140,9 @@ describe('retention on an archive volume', () => {
     return made;
   }
 
-  /** Four backups, b an increment of a and d one of c, with WAL before and behind all of them. */
+  /**
+   * Creates full backups a and c, their incremental backups b and d, and WAL that spans all four.
+   */
   async function four(): Promise<Volume> {
     const made = await volume();
     await made.wal(
@@ -166,7 +168,7 @@ describe('retention on an archive volume', () => {
   const names = ({ store }: Volume): readonly string[] =>
     [...store.files()].map(({ file }) => renderWalFile(file));
 
-  it('throws away what no rule wants: increments, then what they build on, then WAL', async () => {
+  it('deletes expired incremental backups, their parents and their WAL', async () => {
     const made = await four();
     await made.retention.apply(made.catalogue, []);
     expect(made.folders).to.deep.equal(['c', 'd']);
@@ -177,15 +179,17 @@ describe('retention on an archive volume', () => {
     expect(names(made)).to.deep.equal(LEFT);
   });
 
-  it('says of every backup why it stays', async () => {
+  it('explains why each backup is kept or deleted', async () => {
     const made = await four();
     const { words } = await made.retention.apply(made.catalogue, []);
-    expect(words.get('d')).to.equal('kept because it is the newest usable backup');
-    expect(words.get('c')).to.equal('kept because d, which stays, builds on it');
-    expect(words.get('b')).to.match(/^goes: the newest 1 usable ones stay/);
+    expect(words.get('d')).to.equal('kept: newest usable backup');
+    expect(words.get('c')).to.equal('kept: required by incremental backup d');
+    expect(words.get('b')).to.match(
+      /^will be deleted: the backup exceeds the retention count of 1/,
+    );
   });
 
-  it('judges by the leader’s time when the clock here has jumped ahead', async () => {
+  it("uses the leading operator's time if the local clock has jumped ahead", async () => {
     const made = await four();
     const rules = { keep: null, maxAgeMs: 24 * HOUR_MS };
     const atMs = MORNING_MS + 10 * HOUR_MS;
@@ -199,7 +203,7 @@ describe('retention on an archive volume', () => {
     expect(made.folders).to.deep.equal(['c', 'd']);
   });
 
-  it('throws nothing away without a rule', async () => {
+  it('deletes nothing without a retention rule', async () => {
     const made = await four();
     const before = names(made);
     made.retention.guide({
@@ -216,33 +220,37 @@ describe('retention on an archive volume', () => {
 
   const obstacles: readonly (readonly [string, (made: Volume) => void, RegExp])[] = [
     [
-      'PostgreSQL does not follow anybody',
+      'PostgreSQL is not replicating',
       ({ retention }) =>
         retention.guide({ rules: RULES, timeline: null, replayedLsn: null, leaderMs: null }),
-      /neither accepts writes here nor follows the primary/,
+      /neither the primary nor replicating from the primary/,
     ],
     [
-      'PostgreSQL is on another timeline than the newest',
+      'PostgreSQL is not on the latest timeline',
       (made) => (made.histories = { 2: [{ timeline: 1, endLsn: position(9) }] }),
-      /on timeline 1, but the archive leads to 2/,
+      /on timeline 1, but the latest timeline in the archive is 2/,
     ],
     [
       'a backup cannot be read',
       ({ path }) => mkdirSync(join(path, SYSTEM, 'backups/x')),
-      /backup x cannot be read \(backup.json is missing\)/,
+      /backup x is unreadable \(backup.json is missing\)/,
     ],
-    ['archiving is paused', (made) => (made.isPaused = true), /but archiving is paused$/],
     [
-      'the leader is silent',
+      'archiving is paused',
+      (made) => (made.isPaused = true),
+      /but deletion is suspended because archiving is paused$/,
+    ],
+    [
+      'the leading operator is unreachable',
       () => {
         const later = performance.now() + 60_001;
         sinon.stub(performance, 'now').returns(later);
       },
-      /no leader has answered/,
+      /the leading operator has not responded/,
     ],
   ];
   for (const [name, happen, because] of obstacles) {
-    it(`throws nothing away while ${name}`, async () => {
+    it(`deletes nothing while ${name}`, async () => {
       const made = await four();
       const before = names(made);
       happen(made);
@@ -253,7 +261,7 @@ describe('retention on an archive volume', () => {
     });
   }
 
-  it('leaves the WAL that a late standby has not replayed', async () => {
+  it('keeps WAL that a delayed standby has not replayed', async () => {
     const made = await four();
     made.retention.guide({ rules: RULES, timeline: 1, replayedLsn: position(3.5), leaderMs: null });
     await made.retention.apply(made.catalogue, []);
@@ -261,7 +269,7 @@ describe('retention on an archive volume', () => {
     expect(names(made)[0]).to.equal(segment(3));
   });
 
-  it('leaves what is being read, with its WAL', async () => {
+  it('keeps a backup that is in use, and its WAL', async () => {
     const made = await four();
     const lease = await made.catalogue.leaseChain('b');
     await made.retention.apply(made.catalogue, []);
@@ -272,7 +280,7 @@ describe('retention on an archive volume', () => {
     expect(names(made)).to.deep.equal(LEFT);
   });
 
-  it('leaves the WAL of a backup that somebody begins to read when it is to go', async () => {
+  it('keeps the WAL of a backup that is leased just before its deletion', async () => {
     const made = await four();
     const remove = made.catalogue.remove.bind(made.catalogue);
     sinon.stub(made.catalogue, 'remove').callsFake(async (id) => {
@@ -284,7 +292,7 @@ describe('retention on an archive volume', () => {
     expect(names(made)[0]).to.equal(segment(1));
   });
 
-  it('leaves what is restorable when it is killed at any step, and goes on afterwards', async () => {
+  it('leaves restorable backups after a crash at any step, and then resumes', async () => {
     const whole = await four();
     const copied = async (): Promise<Volume> => {
       const made = new Volume();
@@ -322,7 +330,7 @@ describe('retention on an archive volume', () => {
     }
   }).timeout(120_000);
 
-  /** How many steps it took, up to its end or to that of the world. */
+  /** Returns the number of steps that ran before completion or the simulated crash. */
   async function stepsOf(made: Volume, ending: Ending | null): Promise<number> {
     const steps = new FileSteps(ending);
     try {
@@ -335,8 +343,8 @@ describe('retention on an archive volume', () => {
 
   const hourOf = (moment: string): number => (Date.parse(moment) - MORNING_MS) / HOUR_MS;
 
-  describe('beside a peer', () => {
-    /** What `own` knows and does of the backups of `peer`. */
+  describe('with a peer', () => {
+    /** Creates a backup manager for `own` that copies from `peer`. */
     function backupsOf(own: Volume, peer: Volume, failing = ''): Backups {
       const theirs = new Backups({ ...options(peer), peers: NO_PEERS, wal: peer });
       theirs.use(SYSTEM);
@@ -364,8 +372,8 @@ describe('retention on an archive volume', () => {
     const asked: string[] = [];
     const NO_PEERS: BackupSources = {
       backupsOf: () => Promise.resolve([]),
-      filesOfBackup: () => Promise.reject(new Error('nobody is there')),
-      openBackupFile: () => Promise.reject(new Error('nobody is there')),
+      filesOfBackup: () => Promise.reject(new Error('the peer is unreachable')),
+      openBackupFile: () => Promise.reject(new Error('the peer is unreachable')),
     };
     const options = ({
       path,
@@ -382,7 +390,7 @@ describe('retention on an archive volume', () => {
 
     beforeEach(() => asked.splice(0));
 
-    it('does not copy again what has gone, and asks about it once', async () => {
+    it('does not copy expired backups again, and fetches their metadata only once', async () => {
       const [own, peer] = [await four(), await four()];
       const backups = backupsOf(own, peer);
       await backups.lookAfter();
@@ -393,7 +401,7 @@ describe('retention on an archive volume', () => {
       backups.close();
     });
 
-    it('copies what is wanted here, with what it builds on', async () => {
+    it('copies retained backups and their parents', async () => {
       const [own, peer] = [await volume(), await four()];
       await own.wal(...range(0, 12));
       const backups = backupsOf(own, peer);
@@ -402,13 +410,13 @@ describe('retention on an archive volume', () => {
       await backups.lookAfter();
       expect(own.folders).to.deep.equal(['c', 'd']);
       expect(backups.listed.map(({ retention }) => retention)).to.deep.equal([
-        'kept because d, which stays, builds on it',
-        'kept because it is the newest usable backup',
+        'kept: required by incremental backup d',
+        'kept: newest usable backup',
       ]);
       backups.close();
     });
 
-    it('does not throw away again and again what an increment that cannot be copied builds on', async () => {
+    it('keeps the parents of an incremental backup whose copy keeps failing', async () => {
       const [own, peer] = [await volume(), await four()];
       await own.backup('e', 9);
       await peer.backup('f', 10, { parent: 'd' });
@@ -434,7 +442,7 @@ describe('retention on an archive volume', () => {
       backups.close();
     });
 
-    it('copies everything without a rule', async () => {
+    it('copies all backups without a retention rule', async () => {
       const [own, peer] = [await volume(), await four()];
       const backups = backupsOf(own, peer);
       backups.guide({

@@ -6,12 +6,12 @@ import { createLogger } from 'winston';
 import { SharedData } from '../../src/instance/shared-storage/shared-data';
 import { Supervisor } from '../../src/instance/workers/supervisor';
 
-describe('a look at the data on shared storage', () => {
+describe('the shared storage monitor', () => {
   let folder: string;
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'pgswarm-'))));
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it('leaves what lies in the spool, where the archive gets files from peers', async () => {
+  it("does not delete the archive's files from the spool directory", async () => {
     mkdirSync(join(folder, 'pg1/pgdata'), { recursive: true });
     writeFileSync(join(folder, 'pg1/pgswarm.json'), '{"volumeId":"v1"}');
     mkdirSync(join(folder, 'pg2/spool'), { recursive: true });

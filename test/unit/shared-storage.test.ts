@@ -32,20 +32,20 @@ const taskOf = (situation: Situation, server: string): Task | undefined =>
   assignmentIn(viewOf(situation, situation.state!), server)?.task;
 const { promoting } = switchover();
 
-describe('one set of data on shared storage', () => {
+describe('shared storage', () => {
   const pair = withReport(onStorage(running()), 'pg2', {
     postgres: { state: 'stopped', control: null, standbySignal: false },
     volume: { kind: 'empty' },
     shared: seen,
   });
 
-  it('is steady with one PostgreSQL, and the others are told whose data it is', () => {
+  it('runs one server and tells the idle servers which server owns the data', () => {
     expect(taskOf(pair, 'pg1')?.kind).to.equal('primary');
     expect(taskOf(pair, 'pg2')).to.deep.equal({ kind: 'idle', holder: 'pg1', isOutdated: true });
     expect(decide(pair).rule).to.not.match(/standby|volume/);
   });
 
-  it('is copied by a new primary before it may write, and only then outdated elsewhere', () => {
+  it('has a new primary copy the data before the old copy becomes outdated', () => {
     const before = onStorage(promoting);
     const volumeId = fillingId(before.state!, 'pg2');
     expect(taskOf(before, 'pg2')).to.deep.equal({ kind: 'take-over', from: 'pg1', volumeId });
@@ -59,13 +59,13 @@ describe('one set of data on shared storage', () => {
     expect(decide(filled).rule).to.equal('shared-data-taken');
     const taken = withState(filled, { volumes: { pg2: { volumeId } } });
     expect(taskOf(taken, 'pg2')?.kind).to.equal('primary');
-    expect(taskOf(taken, 'pg1'), 'while it is not known to run').to.deep.equal({
+    expect(taskOf(taken, 'pg1'), 'before the new primary is running').to.deep.equal({
       kind: 'idle',
       holder: 'pg2',
     });
   });
 
-  it('goes only to a server that sees it', () => {
+  it('fails over only to a server that can access the data', () => {
     const judged = (shared: typeof seen | undefined): string[] => {
       const { shared: _, ...report } = pair.observation.reports['pg2']!.report;
       const situation = withReport(pair, 'pg2', {
@@ -76,10 +76,10 @@ describe('one set of data on shared storage', () => {
       return [...fit.map(({ server }) => server.name), ...rejected.map(({ because }) => because)];
     };
     expect(judged(seen)).to.deep.equal(['pg2']);
-    expect(judged({ ...seen, volumeId: 'other' }).join()).to.match(/does not see the data of pg1/);
+    expect(judged({ ...seen, volumeId: 'other' }).join()).to.match(/cannot find the data of pg1/);
   });
 
-  it('is mounted into every server, each with a folder of its own', () => {
+  it('is mounted on every server, with a separate folder for each', () => {
     const { spec } = pair.record;
     const around = {
       ...{ uid: 'u', image: 'i', nodeIds: { pg1: 'a', pg2: 'b' }, first: null },
@@ -91,7 +91,7 @@ describe('one set of data on shared storage', () => {
     expect(text).to.not.include(`pgswarm.${spec.cluster}.pg2.data`);
   });
 
-  it('leaves no room for what standbys with a copy of their own do', () => {
+  it('rejects incompatible settings and storage changes', () => {
     const { spec, ...rest } = document();
     const findings = (more: object, own?: object): string[] =>
       checkSpec(
@@ -100,18 +100,22 @@ describe('one set of data on shared storage', () => {
       ).map(({ path, message }) => `${path}: ${message}`);
     expect(findings(STORAGE)).to.deep.equal([]);
     expect(findings({ ...STORAGE, replication: { synchronous: { number: 1 } } }).join()).to.match(
-      /spec.replication.synchronous: with `sharedStorage` only the primary runs/,
+      /spec.replication.synchronous: with `sharedStorage`, only the primary runs/,
     );
-    expect(findings({ sharedStorage: {} }).join()).to.match(/does not say where the storage is/);
-    expect(findings(STORAGE, { dataVersion: 17 }).join()).to.match(/does not move by itself/);
+    expect(findings({ sharedStorage: {} }).join()).to.match(
+      /the storage location is not specified/,
+    );
+    expect(findings(STORAGE, { dataVersion: 17 }).join()).to.match(
+      /cannot be moved from per-server volumes/,
+    );
     expect(findings(STORAGE, { dataVersion: 17, ...STORAGE })).to.deep.equal([]);
     expect(findings({}, { dataVersion: 17, ...STORAGE }).join()).to.match(
-      /does not move by itself/,
+      /cannot be moved from shared storage/,
     );
   });
 });
 
-describe('a copy of data at rest', () => {
+describe('copying an idle data directory', () => {
   let root = '';
   const [from, to] = ['from', 'to'];
   const copy = async (): Promise<void> =>
@@ -130,13 +134,13 @@ describe('a copy of data at rest', () => {
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
-  it('has every file but those of processes', async () => {
+  it("copies all files except the postmaster's runtime files", async () => {
     await copy();
     const found = execFileSync('find', ['.', '-type', 'f'], { cwd: join(root, to) }).toString();
     expect(found.trim()).to.equal('./base/1');
   });
 
-  it('is made again until nobody has written meanwhile', async () => {
+  it('retries until the source stops changing', async () => {
     const file = join(root, from, 'base/1');
     let left = 40;
     const writing = setInterval(() => {
@@ -144,11 +148,11 @@ describe('a copy of data at rest', () => {
       else clearInterval(writing);
     }, 10);
     await copy();
-    expect(left, 'writes that came later').to.be.at.most(0);
+    expect(left, 'writes remaining after the copy').to.be.at.most(0);
     expect(readFileSync(join(root, to, 'base/1'), 'utf8')).to.equal(readFileSync(file, 'utf8'));
   });
 
-  it('refuses tablespaces, which lie elsewhere', async () => {
+  it('rejects tablespaces', async () => {
     mkdirSync(join(root, from, 'pg_tblspc'));
     execFileSync('ln', ['-s', '/elsewhere', join(root, from, 'pg_tblspc/16384')]);
     const said = await copy().then(
@@ -159,7 +163,7 @@ describe('a copy of data at rest', () => {
   });
 });
 
-describe('an outdated copy', () => {
+describe('discarding outdated data', () => {
   it('leaves an empty volume', async () => {
     const volume = mkdtempSync(join(tmpdir(), 'pgswarm-outdated-'));
     const owner = { cluster: 'orders', server: 'pg1' };

@@ -1,4 +1,4 @@
-/** Copies of logical slots are hurried where one is new or incomplete, and nowhere else. */
+/** Slot synchronization is accelerated only while a logical slot is new or not yet synchronized. */
 import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
@@ -8,7 +8,7 @@ import { SlotCopies } from '../../src/instance/postgres/slot-copies';
 
 const SLOT = { name: 'feed', failover: true, synced: false, usable: true, active: true };
 
-describe('copies of logical slots', () => {
+describe('logical slot synchronization', () => {
   const sandbox = createSandbox();
   afterEach(() => sandbox.restore());
 
@@ -25,7 +25,7 @@ describe('copies of logical slots', () => {
         await Promise.resolve();
       },
     });
-  /** How often the running transactions are logged for it. */
+  /** Processes one observation and returns the number of standby snapshots logged. */
   const hurried = async (
     copies: SlotCopies,
     state: 'primary' | 'standby',
@@ -38,7 +38,7 @@ describe('copies of logical slots', () => {
     return logged;
   };
 
-  it('get what they need from a primary with a new slot, for a minute', async () => {
+  it('logs standby snapshots on the primary for a minute after a slot appears', async () => {
     const now = sandbox.stub(performance, 'now').returns(0);
     const copies = open();
     const logicalSlots = [{ ...SLOT, confirmedLsn: '0/1' }];
@@ -52,20 +52,20 @@ describe('copies of logical slots', () => {
     expect(await hurried(copies, 'primary', { logicalSlots: others })).to.equal(1);
   });
 
-  it('are looked for again at once by a standby where one is incomplete', async () => {
+  it('wakes the slot sync worker on a standby with an incomplete slot', async () => {
     const woken = once(process, 'SIGHUP');
     expect(await hurried(open(), 'standby', { slotCopier: process.pid })).to.equal(0);
     await woken;
     expect(await hurried(open(), 'standby', { slotCopier: null })).to.equal(0);
   });
 
-  it('are taken up again when the process that makes them has ended', async () => {
+  it('wakes the postmaster if the slot sync worker has exited', async () => {
     const copies = open();
     await hurried(copies, 'standby', { lacksSlotCopier: false });
     expect(connected).to.equal(0);
     await hurried(copies, 'standby', { lacksSlotCopier: true });
     expect(connected).to.equal(1);
-    // It would only end again.
+    // Without an upstream, a restarted worker would exit again.
     copies.hurry({ state: 'standby', receiver: null } as RunningReport, {
       ...({ logicalSlots: [], lacksSlotCopier: true } as unknown as RareFacts),
     });

@@ -1,6 +1,6 @@
 /**
- * A crash may strike between any two steps of filling a volume. What it leaves must be read as
- * empty or as complete, and clearing it away must itself survive a crash.
+ * A crash can occur between any two steps of populating a volume. The volume must then be
+ * classified as either empty or complete, and the cleanup must itself be crash-safe.
  */
 import { existsSync, promises as files } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -24,7 +24,7 @@ import {
 } from '../../src/instance/volume/volume';
 import { addTablespace, tablespaceOf } from '../support/tablespace-of';
 
-/** Where there is one: no crash of the machine is tried here, and syncing takes its time. */
+/** Use tmpfs if available, because syncing is slow and these tests do not simulate power loss. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
 const OWNER = { cluster: 'orders', server: 'pg1' };
@@ -49,71 +49,71 @@ describe('a data volume', () => {
     readonly files?: Readonly<Record<string, string>>;
     readonly kind: string;
     readonly detail?: string;
-    /** What is in it afterwards. */
+    /** The entries expected after the volume has been opened. */
     readonly left: readonly string[];
   }
   const rows: readonly Row[] = [
     { name: 'nothing', kind: 'empty', left: [] },
     {
-      name: 'only what mkfs and the lock leave',
+      name: 'only lost+found and the lock file',
       directories: ['lost+found'],
       files: { '.lock': '' },
       kind: 'empty',
       left: ['.lock', 'lost+found'],
     },
     {
-      name: 'a filling that was cut short',
+      name: 'an interrupted initialization',
       directories: ['pgdata.new'],
       kind: 'empty',
       left: [],
     },
     {
-      name: 'a filling that was cut short between its tag and its name',
+      name: 'an initialization interrupted between writing the tag and the rename',
       directories: ['pgdata.new'],
       files: { 'pgswarm.json': tagText() },
       kind: 'empty',
       left: [],
     },
     {
-      name: 'a tag whose writing was cut short',
+      name: 'a partially written tag',
       directories: ['pgdata.new'],
       files: { 'pgswarm.json.new': '{"clus' },
       kind: 'empty',
       left: ['pgswarm.json.new'],
     },
     {
-      name: 'a complete filling',
+      name: 'a complete data directory',
       directories: ['pgdata'],
       files: { 'pgswarm.json': tagText() },
       kind: 'tagged',
       left: ['pgdata', 'pgswarm.json'],
     },
     {
-      name: 'a complete filling and a tablespace beside it',
+      name: 'a complete data directory and a tablespace',
       directories: ['pgdata', 'fast', 'tablespaces'],
       files: { 'pgswarm.json': tagText() },
       kind: 'tagged',
       left: ['fast', 'pgdata', 'pgswarm.json', 'tablespaces'],
     },
     {
-      name: 'a tablespace whose data directory was taken away',
+      name: 'a tablespace but no data directory',
       directories: ['tablespaces'],
       kind: 'foreign',
       detail: 'tablespaces',
       left: ['tablespaces'],
     },
     {
-      name: 'a tag whose data directory was taken away',
+      name: 'a tag but no data directory',
       files: { 'pgswarm.json': tagText() },
       kind: 'foreign',
-      detail: 'the data directory pgdata is gone',
+      detail: 'the data directory pgdata is missing',
       left: ['pgswarm.json'],
     },
     {
       name: 'a data directory without a tag',
       directories: ['pgdata'],
       kind: 'foreign',
-      detail: 'no pgswarm.json',
+      detail: 'pgswarm.json is missing',
       left: ['pgdata'],
     },
     {
@@ -121,70 +121,71 @@ describe('a data volume', () => {
       directories: ['pgdata', 'pgdata.new'],
       files: { 'pgswarm.json': tagText({ server: 'pg2' }) },
       kind: 'foreign',
-      detail: 'it belongs to server pg2 of cluster orders',
+      detail: 'the volume belongs to server pg2 of cluster orders',
       left: ['pgdata', 'pgdata.new', 'pgswarm.json'],
     },
     {
-      name: 'a tag that is no tag',
+      name: 'an invalid tag',
       directories: ['pgdata'],
       files: { 'pgswarm.json': '[]' },
       kind: 'foreign',
-      detail: 'not readable',
+      detail: 'pgswarm.json is invalid',
       left: ['pgdata', 'pgswarm.json'],
     },
     {
-      name: 'WAL that was put aside, and the rest taken away',
+      name: 'only diverged WAL and markers',
       directories: ['diverged'],
       files: { 'primary-term': '4' },
       kind: 'empty',
       left: ['diverged', 'primary-term'],
     },
     {
-      name: 'a mark of a rewind',
+      name: 'a rewind marker',
       directories: ['pgdata'],
       files: { 'pgswarm.json': tagText(), rewinding: 'to pg2' },
       kind: 'tagged',
       left: ['pgdata', 'pgswarm.json', 'rewinding'],
     },
     {
-      name: 'a re-clone that was cut short',
+      name: 'an interrupted reclone',
       directories: ['pgdata', 'pgdata.new', 'pgdata.old'],
       files: { 'pgswarm.json': tagText() },
       kind: 'tagged',
       left: ['pgdata', 'pgdata.old', 'pgswarm.json'],
     },
     {
-      name: 'an old copy whose successor was taken away',
+      name: 'an old copy but no current data directory',
       directories: ['pgdata.old', 'pgdata.new'],
       files: { 'pgswarm.json': tagText() },
       kind: 'foreign',
-      detail: 'pgswarm.json and pgdata.old is in it but the data directory pgdata is gone',
+      detail:
+        'the volume contains pgswarm.json and pgdata.old, but the data directory pgdata is missing',
       left: ['pgdata.new', 'pgdata.old', 'pgswarm.json'],
     },
     {
       name: 'an old copy and no tag',
       directories: ['pgdata.old'],
       kind: 'foreign',
-      detail: 'the data directory pgdata is gone',
+      detail: 'the data directory pgdata is missing',
       left: ['pgdata.old'],
     },
     {
-      name: 'a complete re-clone and no tag',
+      name: 'a complete reclone and no tag',
       directories: ['pgdata.next'],
       kind: 'foreign',
-      detail: 'no pgswarm.json',
+      detail: 'pgswarm.json is missing',
       left: ['pgdata.next'],
     },
     {
-      name: "another server's re-clone",
+      name: "another server's reclone",
       directories: ['pgdata', 'pgdata.next'],
       files: { 'pgswarm.json': tagText({ server: 'pg2' }) },
       kind: 'foreign',
-      detail: 'it belongs to server pg2 of cluster orders',
+      detail: 'the volume belongs to server pg2 of cluster orders',
       left: ['pgdata', 'pgdata.next', 'pgswarm.json'],
     },
     {
-      name: 'something unknown',
+      name: 'an unrecognized file',
       directories: ['pgdata.new'],
       files: { 'holiday.jpg': '' },
       kind: 'foreign',
@@ -203,20 +204,20 @@ describe('a data volume', () => {
     });
   }
 
-  it('is complete once it has been filled', async () => {
+  it('is tagged once it has been populated', async () => {
     await writeFile(join(await beginFilling(volume), 'PG_VERSION'), '17\n');
     await commitFilling(volume, TAG);
     expect(await openVolume(volume, OWNER)).to.deep.equal({ kind: 'tagged', tag: TAG });
     expect(await readdir(join(volume, 'pgdata'))).to.deep.equal(['PG_VERSION']);
   });
 
-  /** A data directory that says which copy it is. */
+  /** Creates a data directory that can be identified by its contents. */
   async function place(name: string, copy: string): Promise<void> {
     await mkdir(join(volume, name, 'base'), { recursive: true });
     await writeFile(join(volume, name, 'base', 'copy'), copy);
     await addTablespace(volume, name, copy);
   }
-  /** With its tablespace, which has to be of the same copy. */
+  /** Identifies a data directory, and checks that its tablespace belongs to the same copy. */
   const copyIn = async (name: string): Promise<string> => {
     const copy = await readFile(join(volume, name, 'base', 'copy'), 'utf8');
     const rows = await tablespaceOf(volume, name);
@@ -230,21 +231,21 @@ describe('a data volume', () => {
     readonly madeFor: string | null;
   }[] = [
     {
-      name: 'the first re-clone',
+      name: 'the first reclone',
       directories: { pgdata: 'first', 'pgdata.new': 'clone' },
       oldCopy: 'first',
       madeFor: null,
     },
     {
-      name: 'a re-clone after one that never streamed',
+      name: 'a reclone that replaces a failed reclone',
       directories: { 'pgdata.old': 'first', pgdata: 'useless', 'pgdata.new': 'clone' },
       oldCopy: 'first',
       madeFor: 'r7',
     },
   ];
   for (const { name, directories, oldCopy, madeFor } of beginnings) {
-    it(`is whole after a crash at any step of ${name}, and after two`, async () => {
-      // Whatever changes the volume is a rename or a removal: each of them is the last one once.
+    it(`is consistent after one or two crashes at any step of ${name}`, async () => {
+      // The volume changes only through renames and removals, so crash after each in turn.
       for (let [first, isOver] = [0, false]; !isOver; first += 1) {
         for (let [second, isOpened] = [0, false]; !isOpened; second += 1) {
           await rm(volume, { recursive: true });
@@ -258,7 +259,7 @@ describe('a data volume', () => {
           expect((await readVolume(volume, OWNER)).kind).to.equal('tagged');
           expect((await openVolume(volume, OWNER)).kind).to.equal('tagged');
 
-          // The request is noted before.
+          // The first operation records the request, and the second commits the reclone.
           const isCommitted = first > 1;
           const noted = isCommitted && madeFor !== null ? { reclonedFor: madeFor } : {};
           const copy = isCommitted ? 'clone' : directories['pgdata'];
@@ -275,7 +276,9 @@ describe('a data volume', () => {
     });
   }
 
-  /** Lets so many changes pass; true when that was enough. */
+  /**
+   * Simulates a crash after `changesMax` file operations. Returns true if `work` completed first.
+   */
   async function crashesAfter(changesMax: number, work: () => Promise<unknown>): Promise<boolean> {
     let changes = 0;
     for (const name of ['rename', 'rm'] as const) {
@@ -294,14 +297,14 @@ describe('a data volume', () => {
     return isDone;
   }
 
-  it('keeps its data when a re-clone is given up', async () => {
+  it('keeps its data when a reclone is abandoned', async () => {
     await place('pgdata', 'first');
     await place('pgdata.new', 'clone');
     await abandonFilling(volume);
     expect(await readdir(volume)).to.deep.equal(['pgdata', 'tablespaces']);
   });
 
-  it('loses its old copy file by file, as long as nobody calls it off', async () => {
+  it('removes its old copy unless the removal is aborted', async () => {
     await place('pgdata', 'clone');
     await place('pgdata.old', 'first');
     const aborter = new AbortController();
@@ -329,7 +332,7 @@ describe('a data volume', () => {
     expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, primaryTerm: 14 });
   });
 
-  it('forgets a cut rewind when it is filled anew', async () => {
+  it('clears the rewind marker when it is repopulated', async () => {
     await markRewinding(volume, 'to pg2');
     await beginFilling(volume);
     await commitFilling(volume, TAG);
