@@ -420,6 +420,7 @@ export class Archive implements WalBeside {
     return {
       last: last === null ? null : archived(last, database, following.copied),
       failure: failure === null ? null : { ...failure, forMs: Date.now() - failure.sinceMs },
+      // The released format requires a number. A failed count is reported as a worker failure.
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#room,
@@ -581,17 +582,27 @@ export class Archive implements WalBeside {
 
   // ── upkeep ───────────────────────────────────────────────────────────────────────────────
 
-  /** Measures the free space, the recovery window and the backlog. */
+  /**
+   * Measures the backlog, the free space and the recovery window. The backlog is counted first,
+   * because it matters most when the archive volume is failing.
+   */
   async #inspect(): Promise<void> {
     const parts = this.#parts;
     if (parts === null) return;
+    try {
+      // There is no data directory during a clone or a restore.
+      await parts.archiver.countWaiting().catch(ifMissing(0));
+    } finally {
+      await this.#inspectVolume(parts);
+    }
+  }
+
+  async #inspectVolume(parts: Parts): Promise<void> {
     await parts.store.open();
     this.#room = this.#measured(await parts.store.space());
     await this.#histories.read(parts.store);
     this.#window = await this.#lookBack(parts);
     this.#trackGap(parts);
-    // There is no data directory during a clone or a restore.
-    await parts.archiver.countWaiting().catch(ifMissing(0));
   }
 
   /** Fetches files that this archive lacks from the peers. Throws if a running peer is unreachable. */
