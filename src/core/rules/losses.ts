@@ -125,7 +125,7 @@ function measured(view: View, server: ServerView, divergence: Divergence): Clust
 
 function verbOf(state: ClusterState, { term }: Divergence): string {
   if (state.restoredTerms?.includes(term) === true) return 'data discarded by a restore';
-  return isUnacknowledged(state, term) ? 'unconfirmed commits discarded' : 'data lost';
+  return isUnacknowledged(state, term) ? 'unacknowledged commits discarded' : 'data lost';
 }
 
 const inWords = ({ transactions, bytes, fromLsn, toLsn }: Divergence): string =>
