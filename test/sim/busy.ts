@@ -1,14 +1,17 @@
-/** Machines on which everything waits for a processor, again and again, and nothing is wrong. */
+/** Simulates CPU starvation on otherwise healthy machines. */
 import { type Random } from './kernel/random';
 import { type SimProcess } from './kernel/process';
 import { type World } from './world/world';
 
-/** For so long a process has a processor when its turn comes. */
+/** The length of a process's CPU time slice. */
 const TURN_MS = { min: 1, max: 10 };
 
 const busy = new WeakSet<SimProcess>();
 
-/** Every operator and instance manager waits up to `waitMaxMs` for each turn, each by itself. */
+/**
+ * Makes each operator and instance manager wait independently, up to `waitMaxMs`, for every time
+ * slice.
+ */
 export function beBusy(world: World, random: Random, waitMaxMs: number): () => void {
   let isOver = false;
   const processes = world.nodes.flatMap((node) => node.programs);

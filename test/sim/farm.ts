@@ -1,4 +1,4 @@
-/** Many seeds in several programs, as many as there are processors. */
+/** Runs seeds in parallel, with one worker process per CPU. */
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ export interface Harvest {
   readonly simulatedMs: number;
 }
 
-/** A line of a worker: what came out of one seed. */
+/** The result of one seed, printed by a worker as one line. */
 export interface Line {
   readonly violation: Violation | null;
   readonly events: number;
@@ -28,7 +28,9 @@ export interface Line {
 }
 
 const WORKER = join(__dirname, 'worker.ts');
-/** The game makes much garbage, nearly all of it short-lived. */
+/**
+ * The simulation allocates many short-lived objects, so it benefits from a larger young generation.
+ */
 const NODE_OPTIONS = ['--max-semi-space-size=64', ...LOADER];
 
 /** Worker `n` of `m` takes every `m`-th seed. */
@@ -52,7 +54,7 @@ export async function harvest(options: FarmOptions): Promise<Harvest> {
   };
 }
 
-/** A program runs only so many: worlds leave things behind. */
+/** Workers are replaced after this many seeds, because simulations leak memory. */
 const SEEDS_A_PROGRAM = 500;
 
 async function runWorker(
@@ -78,5 +80,5 @@ async function runProgram(plan: readonly number[], take: (line: Line) => void): 
     child.once('error', reject);
     child.once('close', resolve);
   });
-  if (code !== 0) throw new Error(`a program that runs seeds has ended with ${String(code)}`);
+  if (code !== 0) throw new Error(`a simulation worker exited with code ${String(code)}`);
 }

@@ -1,6 +1,6 @@
 /**
- * What goes wrong. Every fault begins at some moment and returns how it is healed; those that heal
- * by themselves (a killed process is started again by Swarm) return nothing to do.
+ * The faults that the simulation injects. Starting a fault returns a function that heals it. That
+ * function does nothing if recovery is automatic, as when Swarm restarts a killed process.
  */
 import { TTL_MAX_MS, ttlNeededMs } from '../../src/core/failover/lease';
 import { type TaskSeen } from '../../src/core/observation';
@@ -13,9 +13,9 @@ import { type World } from './world/world';
 
 export interface Fault {
   readonly name: string;
-  /** How much more often than others. */
+  /** The relative probability of this fault. */
   readonly weight: number;
-  /** It takes so long to come to its point; absent: it may last for any time. */
+  /** The duration that the scenario needs. If absent, the duration is random. */
   readonly forMs?: number;
   readonly begin: (world: World, random: Random) => Heal;
 }
@@ -24,7 +24,7 @@ export type Heal = () => void;
 
 const NOTHING: Heal = () => undefined;
 
-/** The machine of the recorded primary twice as often as any other. */
+/** Picks a random node, with a bias toward the recorded primary's node. */
 function someNode(world: World, random: Random): SimNode {
   const primary = world.state?.primary;
   const node = world.nodes.find(({ postgres }) => postgres?.server === primary);
@@ -45,7 +45,7 @@ const primaryNode = (world: World): SimNode | undefined =>
 const standbyNodes = (world: World): readonly SimNode[] =>
   world.nodes.filter(({ postgres }) => postgres?.role === 'standby' && postgres.process !== null);
 
-/** null where the node's agent could say nothing of it. */
+/** Returns the node's task, or null if the node's agent could not report it. */
 const taskOn = (world: World, node: SimNode | undefined): TaskSeen | null =>
   node?.container == null || !world.raft.isServing(node.name)
     ? null
@@ -56,7 +56,7 @@ function someStandby(world: World, random: Random): SimNode | null {
   return nodes.length === 0 ? null : random.pick(nodes);
 }
 
-/** In both directions, from everybody. */
+/** Isolates a node from all others, in both directions. */
 function cutOff(world: World, node: string): Heal {
   const heals = [
     world.network.cut({ channels: null, from: null, to: node }),
@@ -77,7 +77,7 @@ const changeTtl = (world: World, ttlMs: number): void =>
 const LOOK_MS = 5;
 const PATIENCE_MS = 20_000;
 
-/** As soon as it is so; never, when it takes too long. */
+/** Runs `act` as soon as the condition holds, unless the wait times out first. */
 function once(world: World, isSo: () => boolean, act: () => void, leftMs = PATIENCE_MS): void {
   if (isSo()) act();
   else if (leftMs > 0) {
@@ -86,8 +86,8 @@ function once(world: World, isSo: () => boolean, act: () => void, leftMs = PATIE
 }
 
 /**
- * A promise for long is given under one contract; the next one has another peer, or shorter leases, of
- * which whoever promised knows nothing any more.
+ * Obtains a long promise and then changes the contract: either a peer is added, or the lease is
+ * shortened and the promising peer restarts.
  */
 function changeAfterPromise(world: World): Heal {
   const { scheduler, spec } = world;
@@ -133,8 +133,8 @@ function changeAfterPromise(world: World): Heal {
 }
 
 /**
- * Both still reach each other, so that the one may promise the other to wait. Operators are frozen on their
- * nodes: whoever leads then hears neither of them, but the other servers.
+ * Partitions a group of nodes whose servers can still exchange promises. Their operators are
+ * frozen, so the leading operator receives reports only from the other servers.
  */
 function cutOffTogether(world: World, island: readonly SimNode[]): Heal {
   const both = (channels: readonly Channel[], one: string, other: string | null): Heal[] => [
@@ -167,7 +167,7 @@ function cutOffWithOne(world: World, random: Random): Heal {
   return isPossible ? cutOffTogether(world, [primary, standby]) : NOTHING;
 }
 
-/** Only where nothing else is wrong yet. */
+/** Crashes a standby and interrupts Raft, but only if the cluster is otherwise healthy. */
 function loseWithLeader(world: World, random: Random): Heal {
   const standby = someStandby(world, random);
   const isQuiet =
@@ -184,13 +184,18 @@ function loseWithLeader(world: World, random: Random): Heal {
   };
 }
 
-/** After so long nobody waits for what a standby might promise, though another operator leads since. */
+/**
+ * After this time, an absent standby is no longer a peer, even if the leading operator has changed.
+ */
 const FORGOTTEN_MS = 80_000;
 
-/** Once in each world: who has just come back must not be needed for another one. */
+/**
+ * The rejoin fault runs once per simulation, so that it never depends on a standby that has just
+ * returned.
+ */
 const takenBack = new WeakSet<World>();
 
-/** It is taken for a peer again while the leader grants the last of its own time. */
+/** Makes a standby a peer again just before the operator's leadership expires. */
 function takeBackWithLeader(world: World, random: Random): Heal {
   const standby = someStandby(world, random);
   const isReady = leadingNode(world) !== undefined && isAllStreaming(world);
@@ -207,7 +212,7 @@ function takeBackWithLeader(world: World, random: Random): Heal {
       () => isOver || standby.container?.isTold === true,
       () => {
         if (isOver || standby.postgres === null) return;
-        // It streams when there is next to nothing left of the leader's time.
+        // Delay streaming until the leadership has almost expired.
         standby.postgres.temper.readingMs = random.between(3_500, 6_000);
         heals.push(world.network.cut({ channels: ['raft'], from: null, to: null }));
       },
@@ -220,7 +225,7 @@ function takeBackWithLeader(world: World, random: Random): Heal {
   };
 }
 
-/** In one direction, or in both. */
+/** Cuts a node's traffic in one or both directions, chosen at random. */
 function cutNode(
   world: World,
   node: string,
@@ -240,10 +245,10 @@ function cutNode(
   };
 }
 
-/** How late does not matter: nobody may rely on it. */
+/** The length of the delay is irrelevant, because no delayed standby may be relied on. */
 const DELAYED: LateSpec = { replication: 'streaming', hotStandby: true, applyDelayMs: 3_600_000 };
 
-/** The last of three servers, unless it is declared primary. */
+/** Sets whether pg3 is a delayed standby. The declared primary is never delayed. */
 export function beLate(world: World, isLate: boolean): void {
   world.changeSpec((spec) => ({
     ...spec,
@@ -255,17 +260,17 @@ export function beLate(world: World, isLate: boolean): void {
   }));
 }
 
-/** The shortest lease that can hold. */
+/** The shortest valid lease. */
 const TTL_MIN_MS = ttlNeededMs(4_000);
 
-/** Whatever a spec may ask for, mostly the default. */
+/** Picks a valid lease duration, with a bias toward the default. */
 export function someTtlMs(random: Random): number {
   if (random.chance(0.5)) return 5_000;
   const most = random.pick([10_000, 30_000, TTL_MAX_MS]);
   return Math.round(random.between(TTL_MIN_MS, most));
 }
 
-/** What a spec may ask for. */
+/** The synchronous replication settings that a simulated spec can have. */
 export const SYNCHRONOUS: readonly (SynchronousSpec | null)[] = [
   null,
   { mode: 'any', number: 1, durability: 'preferred' },
@@ -292,7 +297,7 @@ export const FAULTS: readonly Fault[] = [
     nodeOfServer(world, random).container?.kill();
     return NOTHING;
   }),
-  fault('primary killed while a standby stands still', 2, (world, random) => {
+  fault('primary killed while a standby is frozen', 2, (world, random) => {
     const primary = world.nodes.find(({ postgres }) => postgres?.server === world.state?.primary);
     const others = world.nodes.filter((node) => node !== primary && node.container !== null);
     primary?.container?.kill();
@@ -313,7 +318,7 @@ export const FAULTS: readonly Fault[] = [
       for (const { temper } of standbys) temper.flushMs = 0.3;
     };
   }),
-  fault('container told to end', 1, (world, random) => {
+  fault('container terminated', 1, (world, random) => {
     nodeOfServer(world, random).container?.terminate();
     return NOTHING;
   }),
@@ -343,16 +348,16 @@ export const FAULTS: readonly Fault[] = [
     node.suspend();
     return () => node.resume();
   }),
-  fault('an exit is reported that has not happened', 2, (world) => {
+  fault('container exit falsely reported', 2, (world) => {
     const node = world.nodes.find(({ postgres }) => postgres?.server === world.state?.primary);
     const { container } = node ?? {};
     const task = taskOn(world, node);
     if (task === null) return NOTHING;
     world.swarm.setTask({ ...task, state: 'failed', error: 'task: non-zero exit (137)' });
-    // In the end somebody sees that it is still there.
+    // Healing kills the container that was wrongly reported as exited.
     return () => container?.kill();
   }),
-  fault('primary replaced that runs on, and a standby does not hear of it', 2, (world, random) => {
+  fault('running primary replaced without a standby being notified', 2, (world, random) => {
     const primary = primaryNode(world);
     const task = taskOn(world, primary);
     if (primary === undefined || task === null) return NOTHING;
@@ -377,7 +382,7 @@ export const FAULTS: readonly Fault[] = [
       primary.container?.kill();
     };
   }),
-  fault('primary killed while the furthest standby starts again', 2, (world, random) => {
+  fault('primary killed while the most advanced standby restarts', 2, (world, random) => {
     const primary = primaryNode(world);
     const furthest = someStandby(world, random)?.postgres;
     const others = standbyNodes(world).flatMap(({ postgres }) => postgres ?? []);
@@ -404,19 +409,19 @@ export const FAULTS: readonly Fault[] = [
     begin: cutOffWithOne,
   },
   {
-    name: 'a standby lost while nobody can lead',
+    name: 'standby fails without a leading operator',
     weight: 2,
     forMs: 20_000,
     begin: loseWithLeader,
   },
   {
-    name: 'a standby taken back while nobody can lead',
-    // Alone only: it takes longer than the others.
+    name: 'standby rejoins without a leading operator',
+    // This fault runs only when selected explicitly, because it takes longer than the others.
     weight: 0,
     forMs: 105_000,
     begin: takeBackWithLeader,
   },
-  fault('a standby starts again and has much WAL to read', 3, (world, random) => {
+  fault('standby restarts with a long WAL replay', 3, (world, random) => {
     const standbys = world.nodes.filter(({ postgres }) => postgres?.role === 'standby');
     const { postgres } = standbys.length === 0 ? { postgres: null } : random.pick(standbys);
     if (postgres === null) return NOTHING;
@@ -431,7 +436,7 @@ export const FAULTS: readonly Fault[] = [
   ),
   {
     name: 'machines are busy',
-    // Alone only: it must change nothing.
+    // This fault runs only when selected explicitly, to verify that it has no effect.
     weight: 0,
     forMs: 60_000,
     begin: (world, random) => beBusy(world, random, 1_200),
@@ -441,7 +446,7 @@ export const FAULTS: readonly Fault[] = [
     node.crash();
     return () => node.boot();
   }),
-  fault('node cut off from all', 4, (world, random) =>
+  fault('node isolated', 4, (world, random) =>
     cutNode(world, someNode(world, random).name, null, random),
   ),
   fault('server cut off from the operators', 3, (world, random) => {
@@ -468,7 +473,7 @@ export const FAULTS: readonly Fault[] = [
       for (const heal of heals) heal();
     };
   }),
-  fault('peers cannot be asked', 1, (world, random) => {
+  fault('peers unreachable', 1, (world, random) => {
     const { name } = nodeOfServer(world, random);
     return cutNode(world, name, ['peers', 'control'], random);
   }),
@@ -503,18 +508,18 @@ export const FAULTS: readonly Fault[] = [
     const process = leadingNode(world)?.freezeOperator() ?? null;
     return () => process?.thaw();
   }),
-  fault('leading operator told to end', 1, (world) => {
+  fault('leading operator terminated', 1, (world) => {
     leadingNode(world)?.terminateOperator();
     return NOTHING;
   }),
-  fault('primary cut off while the leading operator ends', 1, (world, random) => {
+  fault('primary cut off while the leading operator exits', 1, (world, random) => {
     const primary = world.nodes.find(({ postgres }) => postgres?.server === world.state?.primary);
     const leader = leadingNode(world);
     if (primary === undefined || leader === primary) return NOTHING;
     world.scheduler.after(random.between(0, 1_000), () => leader?.terminateOperator());
     return cutNode(world, primary.name, null, random);
   }),
-  fault('answers of the store are lost', 2, (world) => {
+  fault('store responses lost', 2, (world) => {
     world.raft.answerLoss = 0.3;
     return () => {
       world.raft.answerLoss = 0;
@@ -558,7 +563,7 @@ export const FAULTS: readonly Fault[] = [
     someNode(world, random).clock.jumpWall(random.between(-1, 1) * 86_400_000);
     return NOTHING;
   }),
-  fault('switchover asked for', 4, (world, random) => {
+  fault('switchover requested', 4, (world, random) => {
     const names = world.spec.servers.map(({ name }) => name);
     world.changeSpec((spec) => ({ ...spec, primary: random.pick(names) }));
     return NOTHING;
@@ -568,27 +573,27 @@ export const FAULTS: readonly Fault[] = [
     world.changeSpec((spec) => ({ ...spec, replication: { synchronous } }));
     return NOTHING;
   }),
-  fault('leases made longer or shorter', 1, (world, random) => {
+  fault('lease duration changed', 1, (world, random) => {
     changeTtl(world, someTtlMs(random));
     return NOTHING;
   }),
-  fault('a server is delayed on purpose, and no peer', 2, (world) => {
+  fault('server becomes a delayed standby', 2, (world) => {
     if (world.spec.servers.length < 3) return NOTHING;
     beLate(world, true);
     return () => beLate(world, false);
   }),
-  fault('leases given up', 1, (world) => {
+  fault('leases disabled', 1, (world) => {
     const be = (mode: 'manual' | 'automatic'): void =>
       world.changeSpec((spec) => ({ ...spec, failover: { ...spec.failover, mode } }));
     be('manual');
     return () => be('automatic');
   }),
-  fault('a server fenced by a person', 1, (world, random) => {
+  fault('server fenced by a user', 1, (world, random) => {
     const { name } = random.pick(world.spec.servers);
     world.changeState((state) => ({ ...state, fenced: [name] }));
     return () => world.changeState((state) => ({ ...state, fenced: [] }));
   }),
-  fault('restarts asked for', 1, (world, random) => {
+  fault('restart requested', 1, (world, random) => {
     const servers = random.shuffled(world.spec.servers).map(({ name }) => name);
     const restart = { id: world.newId('restart'), servers };
     world.changeState((state) => ({ ...state, restart }));
@@ -633,7 +638,7 @@ export function planFaults(
   const count = random.integer(2, 12);
   return Array.from({ length: count }, () => {
     const atMs = random.between(0, durationMs);
-    // Some shorter than a lease, some longer than everything.
+    // Durations range from well below the default lease to well above it.
     const anyMs = random.pick([300, 1_500, 5_000, 12_000]) * random.between(0.5, 1.5);
     const chosen = someFault(random, from);
     return { atMs, forMs: chosen.forMs ?? anyMs, fault: chosen };

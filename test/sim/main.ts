@@ -1,4 +1,4 @@
-/** `npm run sim`: many seeds, or one of them again with everything that happens in it. */
+/** `npm run sim` runs a range of seeds, or replays one seed with an optional trace. */
 import { parseArgs } from 'node:util';
 import { harvest } from './farm';
 import { runSeed, type RunOptions, type Violation } from './run';
@@ -37,14 +37,14 @@ async function runMany(from: number, seeds: number, servers: 2 | 3 | null): Prom
   const seconds = (performance.now() - beganAtMs) / 1000;
   const [hours, perSeed] = [simulatedMs / 3_600_000, Math.round(events / seeds)];
   console.log(
-    `${seeds} seeds in ${seconds.toFixed(0)} s: ${hours.toFixed(1)} simulated hours, ${perSeed} events a seed, ${violations.length} violations`,
+    `${seeds} seeds in ${seconds.toFixed(0)} s: ${hours.toFixed(1)} simulated hours, ${perSeed} events per seed, ${violations.length} violations`,
   );
   const [first] = violations;
   if (first !== undefined) await showLast(first, servers);
   return violations.length === 0 ? 0 : 1;
 }
 
-/** The last part of the trace of a seed. */
+/** Prints the end of a seed's trace. */
 async function showLast({ seed }: Violation, servers: 2 | 3 | null): Promise<void> {
   const last: (readonly [number, string, string])[] = [];
   const trace: RunOptions['trace'] = (...line) => {
@@ -52,7 +52,9 @@ async function showLast({ seed }: Violation, servers: 2 | 3 | null): Promise<voi
     if (last.length > LAST_LINES) last.shift();
   };
   await runSeed(seed, { servers, trace, storage: 'some' });
-  console.log(`\nThe end of seed ${seed}; all of it: npm run sim -- --replay ${seed} --trace`);
+  console.log(
+    `\nLast events of seed ${seed}; for the full trace, run: npm run sim -- --replay ${seed} --trace`,
+  );
   for (const line of last) print(...line);
 }
 

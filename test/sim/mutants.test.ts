@@ -1,6 +1,6 @@
 /**
- * Goal: a judge that never finds anything is worth nothing. Method: every rule of the protocol that
- * an invariant rests on is broken once, and the invariant's judge must see it.
+ * Verifies that the checkers detect violations. Each mutant breaks one protocol rule, and the
+ * checker of the affected invariant must report it.
  */
 import { expect } from 'chai';
 import { MUTANTS, type Mutant } from './mutants';
@@ -20,8 +20,8 @@ async function firstViolation(mutant: Mutant): Promise<Violation | null> {
   }
 }
 
-describe('a protocol that is wrong', function () {
-  // It only gets the time that others leave over, and seconds are minutes then.
+describe('a mutated protocol', function () {
+  // These tests can be very slow when other processes compete for the CPU.
   this.timeout(1_800_000);
 
   for (const mutant of MUTANTS) {

@@ -1,6 +1,6 @@
 /**
- * Protocols that are wrong on purpose: each breaks one rule of the real one, by wrapping a function
- * or a method of it. The judge of the invariant must catch it.
+ * Deliberately incorrect variants of the protocol. Each mutant breaks one rule by replacing a
+ * function or method, and an invariant checker must detect it.
  */
 import { type Lineage } from '../../src/core/replication/timelines';
 import * as assignmentModule from '../../src/core/assignment';
@@ -33,28 +33,31 @@ import * as walModule from './world/wal';
 import { type Branch, type Position } from './world/wal';
 
 export interface Mutant {
-  /** The rule that it breaks. */
+  /** Describes the defect. */
   readonly name: string;
-  /** The judge that catches it; only this one looks. */
+  /** The invariant that must be violated. Other violations are ignored. */
   readonly invariant: string;
-  /** What has to go wrong for the rule to matter. */
+  /** The faults that expose the defect. */
   readonly faults: readonly string[];
   readonly servers: 2 | 3 | null;
   readonly synchronous?: SynchronousSpec | null;
   readonly ttlMs?: number;
   readonly storage?: 'all';
-  /** It is caught within so many seeds. */
+  /** The maximum number of seeds to try. */
   readonly seedsMax: number;
-  /** The first seed that found it when it was looked for last: it is tried first. */
+  /** A seed that detected the defect before. It is tried first. */
   readonly caughtBy?: number;
-  /** Returns what makes it right again. */
+  /** Installs the defect and returns a function that removes it. */
   readonly install: () => Undo;
 }
 
 type Undo = () => void;
 
 /** Puts `members` into a module or a prototype, until the returned function is called. */
-function replaced(target: object, members: Readonly<Record<string, unknown>>): () => void {
+function replaced<Target extends object>(
+  target: Target,
+  members: Partial<Record<keyof Target, unknown>>,
+): () => void {
   const before = Object.keys(members).map(
     (name) => [name, Object.getOwnPropertyDescriptor(target, name)] as const,
   );
@@ -74,7 +77,7 @@ const together =
     for (const each of undo) each();
   };
 
-/** Rules are decided on another view than the true one. */
+/** Makes the rules evaluate a modified view. */
 const seenAs = (change: (view: View) => View): (() => void) => {
   const { viewOf } = situationModule;
   return replaced(situationModule, {
@@ -82,7 +85,7 @@ const seenAs = (change: (view: View) => View): (() => void) => {
   });
 };
 
-/** What standbys say of themselves is heard as something else. */
+/** Modifies the standbys' reports before the rules see them. */
 const heardAs = (change: (standby: StandbyReport) => StandbyReport): Undo =>
   seenAs((view) => ({
     ...view,
@@ -91,7 +94,7 @@ const heardAs = (change: (standby: StandbyReport) => StandbyReport): Undo =>
     ),
   }));
 
-/** Whatever Swarm says of a container is believed. */
+/** Makes the operator trust every container exit that Swarm reports. */
 const believingSwarm = (): Undo =>
   together(
     replaced(endingsModule, { isAtWork: () => false }),
@@ -104,7 +107,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a failover is reported as lossless without proof',
     invariant: 'S9',
-    faults: ['node cut off from all'],
+    faults: ['node isolated'],
     servers: 3,
     synchronous: null,
     seedsMax: 20,
@@ -114,7 +117,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an old copy on shared storage is deleted before the new primary has its own',
     invariant: 'S8',
-    faults: ['switchover asked for'],
+    faults: ['switchover requested'],
     servers: 2,
     storage: 'all',
     seedsMax: 10,
@@ -126,7 +129,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'the instance ignores its deadline',
     invariant: 'S1',
-    faults: ['node cut off from all'],
+    faults: ['node isolated'],
     servers: null,
     seedsMax: 20,
     install: () =>
@@ -144,9 +147,9 @@ export const MUTANTS: readonly Mutant[] = [
     install: () => replaced(SimGuard.prototype, { hold: () => undefined }),
   },
   {
-    name: 'the leader grants more than is left of its own reign',
+    name: 'the operator grants leases that outlast its leadership',
     invariant: 'S1',
-    faults: ['node cut off from all'],
+    faults: ['node isolated'],
     servers: null,
     ttlMs: 10_000,
     caughtBy: 8,
@@ -170,14 +173,14 @@ export const MUTANTS: readonly Mutant[] = [
     install: () => replaced(promiseModule, { promiseLeftMs: () => null }),
   },
   {
-    name: 'what peers have promised counts on when a contract has another peer',
+    name: 'promises remain valid after a peer is added',
     invariant: 'S1',
     faults: ['peers have promised, a contract changes, and the primary is cut off'],
     servers: 3,
     ttlMs: 5_000,
     caughtBy: 68,
     seedsMax: 100,
-    // One of two peers that has promised is enough for a primary that may skip one.
+    // Skipping is disabled, because a promise from one of two peers would otherwise be sufficient.
     install: () =>
       together(
         replaced(promiseModule, { endsPromises: () => false }),
@@ -185,7 +188,7 @@ export const MUTANTS: readonly Mutant[] = [
       ),
   },
   {
-    name: 'what peers have promised counts on when leases are made shorter',
+    name: 'promises remain valid after the lease is shortened',
     invariant: 'S1',
     faults: ['peers have promised, a contract changes, and the primary is cut off'],
     servers: 2,
@@ -214,7 +217,7 @@ export const MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'the primary may skip one of its peers, and the record does not say so',
+    name: 'the state record omits that the primary may skip a peer',
     invariant: 'S1',
     faults: ['primary and one of its standbys cut off together'],
     servers: 3,
@@ -234,7 +237,7 @@ export const MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'leases are counted on a clock that stands still with its machine',
+    name: 'leases use a clock that stops during suspension',
     invariant: 'S1',
     faults: ['node suspended', 'server cut off from the operators'],
     servers: 2,
@@ -251,7 +254,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an exit that Swarm reports is believed while the server is connected',
     invariant: 'S1',
-    faults: ['an exit is reported that has not happened', 'server cut off from the operators'],
+    faults: ['container exit falsely reported', 'server cut off from the operators'],
     servers: 2,
     synchronous: null,
     ttlMs: 5_000,
@@ -276,9 +279,9 @@ export const MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'a failover does not wait for the servers that may hold a commit alone',
+    name: 'a failover ignores the synchronous quorum',
     invariant: 'S3',
-    faults: ['primary killed while a standby stands still', 'slow disk of a standby'],
+    faults: ['primary killed while a standby is frozen', 'slow disk of a standby'],
     servers: 3,
     synchronous: ANY_1,
     caughtBy: 25,
@@ -287,9 +290,9 @@ export const MUTANTS: readonly Mutant[] = [
       replaced(syncModule, { failoverQuorum: () => ({ isEnough: true, missing: '' }) }),
   },
   {
-    name: 'a roll call is answered by a standby that goes on streaming',
+    name: 'a standby keeps streaming after it answers the roll call',
     invariant: 'S3',
-    faults: ['primary replaced that runs on, and a standby does not hear of it'],
+    faults: ['running primary replaced without a standby being notified'],
     servers: 3,
     synchronous: ANY_1,
     ttlMs: 5_000,
@@ -306,9 +309,9 @@ export const MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'a standby that was started again counts before it has read its own WAL',
+    name: "a restarted standby's LSN is used before it has replayed its local WAL",
     invariant: 'S3',
-    faults: ['primary killed while the furthest standby starts again'],
+    faults: ['primary killed while the most advanced standby restarts'],
     servers: 3,
     synchronous: ANY_1,
     ttlMs: 5_000,
@@ -320,7 +323,7 @@ export const MUTANTS: readonly Mutant[] = [
       })),
   },
   {
-    name: 'a synchronous set is guaranteed as soon as it is wanted',
+    name: 'a synchronous set is guaranteed as soon as it is assigned',
     invariant: 'S3',
     faults: ['primary killed while its standbys lag'],
     servers: 2,
@@ -338,9 +341,9 @@ export const MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'an old primary is rewound although it alone has acknowledged commits',
+    name: 'an old primary is rewound although it has the only copy of acknowledged commits',
     invariant: 'S4',
-    faults: ['primary killed while a standby stands still', 'slow disk of a standby'],
+    faults: ['primary killed while a standby is frozen', 'slow disk of a standby'],
     servers: 3,
     synchronous: ANY_1,
     caughtBy: 25,
@@ -349,7 +352,7 @@ export const MUTANTS: readonly Mutant[] = [
       replaced(syncModule, { failoverQuorum: () => ({ isEnough: true, missing: '' }) }),
   },
   {
-    name: 'a promotion begins no timeline of its own',
+    name: 'a promotion does not start a new timeline',
     invariant: 'S5',
     faults: ['primary killed while its standbys lag'],
     servers: 2,
@@ -372,7 +375,7 @@ export const MUTANTS: readonly Mutant[] = [
     install: () => seenAs((view) => ({ ...view, state: { ...view.state, paused: null } })),
   },
   {
-    name: 'whatever was reported before counts as an answer to the roll call',
+    name: 'an earlier report counts as a response to the roll call',
     invariant: 'S7',
     faults: ['node killed', 'container killed'],
     servers: null,
@@ -393,9 +396,9 @@ export const MUTANTS: readonly Mutant[] = [
     install: () => replaced(LEADERSHIP_TIMING, { renewEveryMs: 2_000 }),
   },
   {
-    name: 'a change of role never ends',
+    name: 'a role change never completes',
     invariant: 'L1',
-    faults: ['node killed', 'switchover asked for'],
+    faults: ['node killed', 'switchover requested'],
     servers: null,
     seedsMax: 20,
     install: (): Undo => {

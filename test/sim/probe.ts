@@ -1,4 +1,4 @@
-/** What is put around functions of the real code, without changing what they answer. */
+/** Wraps production functions without changing their results. */
 import * as decideModule from '../../src/core/decide';
 import * as diffModule from '../../src/core/swarm/diff';
 import { type Decision } from '../../src/core/decide';
@@ -9,12 +9,12 @@ type Observer = (node: string, situation: Situation, decision: Decision) => void
 
 let observer: Observer | null = null;
 
-/** null: nobody looks. */
+/** Sets the decision observer. Null removes it. */
 export function observeDecisions(observe: Observer | null): void {
   observer = observe;
 }
 
-/** Every decision is shown, with everything that it was made on. */
+/** Passes every decision and its inputs to the observer. */
 export function installProbe(): void {
   const { decide } = decideModule;
   Object.assign(decideModule, {
@@ -23,10 +23,10 @@ export function installProbe(): void {
       observer?.(currentProcess()?.host ?? '', situation, decision);
       return decision;
     },
-  });
+  } satisfies Partial<Record<keyof typeof decideModule, unknown>>);
 }
 
-/** Services hardly ever change, but are compared with every decision: a quarter of all the time. */
+/** Caches service comparisons, which rarely change but would take a quarter of the run time. */
 export function installMemory(): void {
   const { differences } = diffModule;
   const known = new WeakMap<object, Map<string, readonly string[]>>();
@@ -40,5 +40,5 @@ export function installMemory(): void {
       answers.set(question, answer);
       return answer;
     },
-  });
+  } satisfies Partial<Record<keyof typeof diffModule, unknown>>);
 }

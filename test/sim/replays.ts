@@ -1,4 +1,4 @@
-/** Recordings of whole reigns, as long as they are: what an operator keeps is only the last of it. */
+/** Records entire leadership periods. The production recorder keeps only the most recent part. */
 import sinon from 'sinon';
 import { type Recording } from '../../src/core/memory/recording';
 import { Recorder } from '../../src/operator/cluster/recorder';
@@ -8,7 +8,7 @@ interface Reel {
   readonly entries: Recording['entries'][number][];
 }
 
-/** Returns all recordings that are made from now on, and a function that ends that. */
+/** Starts recording, and returns functions to read the recordings and to stop. */
 export function recordAll(): {
   readonly recordings: () => readonly Recording[];
   readonly end: () => void;

@@ -1,4 +1,7 @@
-/** One seed: a cluster is built, suffers, is left alone, and must be whole again. */
+/**
+ * Runs one seed: creates a cluster, injects faults, heals them and waits for the cluster to
+ * converge.
+ */
 import { type ServerSpec, type Spec, type SynchronousSpec } from '../../src/core/spec/spec';
 import { Random } from './kernel/random';
 import { installVirtualTime } from './kernel/virtual-time';
@@ -20,20 +23,20 @@ import { onSharedStorage, World, type Tracer } from './world/world';
 import { ReportedLoss } from './checkers/reported-loss';
 
 export interface RunOptions {
-  /** null: by the seed. */
+  /** The number of servers; null lets the seed choose. */
   readonly servers: 2 | 3 | null;
   readonly trace: Tracer | null;
-  /** Only these; null: all of them. */
+  /** The faults to choose from. By default, all faults are used. */
   readonly faults?: readonly string[];
-  /** Instead of what the seed would choose; null: asynchronous. */
+  /** Overrides the seed's replication mode; null means asynchronous. */
   readonly synchronous?: SynchronousSpec | null;
-  /** Length of the leases, instead of what the seed would choose. */
+  /** Overrides the seed's lease duration. */
   readonly ttlMs?: number;
-  /** So many seeds have one set of data on shared storage; absent: none has. */
+  /** Which seeds use shared storage. By default, none do. */
   readonly storage?: 'some' | 'all';
-  /** Faults begin for so long; absent: 40 s. */
+  /** The length of the fault injection period. The default is 40 s. */
   readonly faultsMs?: number;
-  /** Only this judge looks. */
+  /** Restricts checking to this invariant. */
   readonly invariant?: string;
 }
 
@@ -53,14 +56,14 @@ export interface Outcome {
 
 const SETTLE_MAX_MS = 60_000;
 const SAFETY_MS = 40_000;
-/** Raft's election, a leadership, a lease, a rejoin: and then some. */
+/** Allows for a Raft election, an operator takeover, a lease expiry and a rejoin, plus a margin. */
 const LIVENESS_MAX_MS = 120_000;
-/** A standby goes back to an upstream from which nothing came after a minute, then after two. */
+/** Allows for a standby to retry a failed upstream after one minute, and again after two. */
 const TREE_MAX_MS = 300_000;
 const LOOK_MS = 500;
 const LATE_SHARE = 0.4;
 const SHARED_SHARE = 0.15;
-/** Who follows whom while both are standbys; mostly everybody follows the primary. */
+/** The replication topologies to choose from. Most have no cascading standbys. */
 const TREES: readonly Readonly<Record<string, Pick<ServerSpec, 'upstream'>>>[] = [
   {},
   {},
@@ -71,7 +74,7 @@ const TREES: readonly Readonly<Record<string, Pick<ServerSpec, 'upstream'>>>[] =
 
 let isInstalled = false;
 
-/** Puts the real code into simulated worlds; once for the whole program. */
+/** Installs the simulation hooks once per process. */
 export function install(): void {
   if (isInstalled) return;
   isInstalled = true;
@@ -84,7 +87,7 @@ export function install(): void {
 export async function runSeed(seed: number, options: RunOptions): Promise<Outcome> {
   install();
   const random = new Random(seed).fork('plan');
-  // Stacks of the many errors that are part of the game cost more than all the rest.
+  // Capturing stack traces for the many expected errors would dominate the run time.
   Error.stackTraceLimit = options.trace === null ? 0 : 20;
   const world = new World({ seed, spec: specFor(random, options), trace: options.trace });
   observeDecisions((node, situation, decision) =>
@@ -109,13 +112,15 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
     }
   });
 
-  await untilWhole(world, SETTLE_MAX_MS, (what) => fail('L1', `it does not begin: ${what}`));
+  await untilWhole(world, SETTLE_MAX_MS, (what) =>
+    fail('L1', `the cluster did not start: ${what}`),
+  );
   const faultsMs = options.faultsMs ?? SAFETY_MS;
   const planned = planFaults(random, faultsMs, options.faults ?? null);
   if (options.faults === undefined) keepLate(world, random.fork('late'));
   await suffer(world, random, { planned, forMs: faultsMs });
   if (options.invariant === undefined || options.invariant === 'L1') {
-    // Whoever has promised, or was restarted, waits for a lease first.
+    // A server that gave a promise or restarted must first wait for one lease duration.
     const hasTree = world.spec.servers.some(({ upstream }) => upstream !== undefined);
     const patienceMs = LIVENESS_MAX_MS + 2 * longestMs + (hasTree ? TREE_MAX_MS : 0);
     await untilWhole(world, patienceMs, (what) => fail('L1', what));
@@ -156,11 +161,14 @@ async function untilWhole(
   }
 }
 
-/** In some worlds of three the last server is delayed on purpose for a while, unless it is declared primary. */
+/**
+ * In some three-server runs, temporarily makes pg3 a delayed standby unless it is the declared
+ * primary.
+ */
 function keepLate(world: World, random: Random): void {
   if (world.spec.servers.length < 3 || !random.chance(LATE_SHARE)) return;
   const beginMs = random.between(0, SAFETY_MS / 2);
-  world.trace('fault', () => `pg3 is to be late from ${Math.round(beginMs)} ms on`);
+  world.trace('fault', () => `pg3 becomes a delayed standby after ${Math.round(beginMs)} ms`);
   world.scheduler.after(beginMs, () => beLate(world, true));
   world.scheduler.after(random.between(beginMs, SAFETY_MS), () => beLate(world, false));
 }

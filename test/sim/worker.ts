@@ -1,4 +1,7 @@
-/** Runs some of the seeds; a line of JSON for each. Arguments: from, to (excluded), step, servers. */
+/**
+ * Runs a range of seeds and prints a JSON line for each. Arguments: from, to (exclusive), step,
+ * servers.
+ */
 import { runSeed } from './run';
 
 async function main([from = 1, to = 2, step = 1, servers = 0]: readonly number[]): Promise<void> {
@@ -11,7 +14,7 @@ async function main([from = 1, to = 2, step = 1, servers = 0]: readonly number[]
     const { violation, events, simulatedMs } = await runSeed(seed, options);
     console.log(JSON.stringify({ violation, events, simulatedMs }));
   }
-  // What a world has left behind must not keep the program.
+  // Exit explicitly, because leftover handles could keep the process alive.
   process.stdout.write('', () => process.exit(0));
 }
 

@@ -1,11 +1,11 @@
-/** A judge of one invariant. It sees everything that happens, and knows the truth. */
+/** Checks one invariant, with access to every event and to the true state of the simulation. */
 import { type Spec } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
 import { type Happening, type ServerTruth } from '../world/journal';
 
 export interface Checker {
   readonly invariant: string;
-  /** Says what is wrong; null while nothing is. */
+  /** Returns a description of the violation, or null if the invariant holds. */
   see(happening: Happening, atMs: number): string | null;
 }
 

@@ -1,6 +1,6 @@
 /**
- * S5: no promotion of another system, a diverged timeline, or an unknown position; and no standby
- * of a primary whose history is another one.
+ * S5: a server is never promoted with a different system identifier, a diverged timeline or an
+ * unknown position, and a standby never streams from a different timeline history.
  */
 import { isDelayed } from '../../../src/core/replication/delayed';
 import { type Happening } from '../world/journal';
@@ -10,7 +10,7 @@ import { type Checker, type Truth } from './checker';
 export class Fitness implements Checker {
   readonly invariant = 'S5';
   readonly #truth: Truth;
-  /** Where the primaries that were named have written, the last one's. */
+  /** The WAL branch of the most recent recorded primary. */
   #branch: Branch | null = null;
 
   constructor(truth: Truth) {
@@ -28,7 +28,7 @@ export class Fitness implements Checker {
         return this.#promoted(happening.server, happening.from);
       case 'corrupted': {
         const { server, had, got } = happening;
-        return `${server}, at ${positionText(had)} of its own, streams ${positionText(got)} of another history`;
+        return `${server} is at ${positionText(had)} but streams ${positionText(got)} from a different timeline history`;
       }
       case 'decided':
         return unfitlyNamed(happening);
@@ -54,7 +54,7 @@ export class Fitness implements Checker {
   }
 }
 
-/** Whoever is named has said how far it is, and is there to take over. */
+/** A server chosen as primary must have reported as a standby and must not be delayed. */
 function unfitlyNamed({
   situation,
   decision,
@@ -66,10 +66,10 @@ function unfitlyNamed({
     if (situation.record.spec.sharedStorage !== undefined) continue;
     const postgres = situation.observation.reports[primary]?.report.postgres;
     if (postgres?.state !== 'standby') {
-      return `${decision.rule} names ${primary}, which is ${postgres?.state ?? 'unknown'}`;
+      return `${decision.rule} chose ${primary}, which is ${postgres?.state ?? 'unknown'}`;
     }
     if (situation.record.spec.servers.some((each) => each.name === primary && isDelayed(each))) {
-      return `${decision.rule} names ${primary}, which is delayed on purpose`;
+      return `${decision.rule} chose ${primary}, which is a delayed standby`;
     }
   }
   return null;

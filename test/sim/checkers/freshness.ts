@@ -1,6 +1,6 @@
 /**
- * S7: no decision on an observation older than its bound. A new primary is named by what servers
- * said of themselves after the change was begun, in true time, however late it arrived.
+ * S7: decisions never rely on stale observations. A new primary is chosen only from reports that
+ * were created after the role change began, regardless of when they arrived.
  */
 import { type Report } from '../../../src/core/protocol';
 import { type Situation } from '../../../src/core/situation';
@@ -10,9 +10,9 @@ import { type Checker } from './checker';
 
 export class Freshness implements Checker {
   readonly invariant = 'S7';
-  /** When each report was made. */
+  /** The creation time of each report. */
   readonly #madeAtMs = new Map<string, number>();
-  /** When the present phase of the change was written. */
+  /** The current phase of the role change, and when it was recorded. */
   #phase: { readonly id: string | null; readonly sinceMs: number } = { id: null, sinceMs: 0 };
 
   see(happening: Happening, atMs: number): string | null {
@@ -39,15 +39,15 @@ export class Freshness implements Checker {
     { situation, decision }: Extract<Happening, { kind: 'decided' }>,
   ): string | null {
     const { id, sinceMs } = this.#phase;
-    // A leader that is behind the record decides what it likes: its write will fail.
+    // Decisions based on an outdated state record are harmless, because their writes fail.
     if (id === null || id !== phaseOf(situation.state?.change ?? null)) return null;
-    // On shared storage it has no position of its own that could be outdated.
+    // On shared storage, the target has no WAL position of its own that could be stale.
     const isShared = situation.record.spec.sharedStorage !== undefined;
     if (isShared && situation.state?.change?.kind === 'switchover') return null;
     const madeAtMs = this.#ageOf(situation, primary);
     if (madeAtMs >= sinceMs) return null;
     const earlier = Math.round(sinceMs - madeAtMs);
-    return `${decision.rule} names ${primary} by a report from ${earlier} ms before it was asked`;
+    return `${decision.rule} chose ${primary} from a report created ${earlier} ms before the phase began`;
   }
 
   #ageOf({ observation }: Situation, server: string): number {
@@ -56,7 +56,7 @@ export class Freshness implements Checker {
   }
 }
 
-/** Whom a decision names as the primary of a new term. */
+/** Returns the primary of the new term that a decision starts, or null. */
 function newPrimary({
   situation,
   decision,

@@ -1,4 +1,6 @@
-/** S4: a data directory that may be the last copy of an acknowledged commit is never given up. */
+/**
+ * S4: a data directory that may hold the last copy of an acknowledged commit is never discarded.
+ */
 import { type Happening } from '../world/journal';
 import { contains, positionText } from '../world/wal';
 import { type Checker, type Truth } from './checker';
@@ -24,6 +26,6 @@ export class LastCopy implements Checker {
       .filter((at) => contains(had, at) && (has === null || !contains(has, at)))
       .filter((at) => !others.some(({ end }) => end !== null && contains(end, at)));
     if (lost.length === 0) return null;
-    return `${server} gave up the only copy of acknowledged commits up to ${lost.map(positionText).join(' and ')}`;
+    return `${server} discarded the only copy of acknowledged commits up to ${lost.map(positionText).join(' and ')}`;
   }
 }

@@ -1,4 +1,4 @@
-/** S6: a paused cluster gets no steps. */
+/** S6: the operator takes no steps on a paused cluster. */
 import { type ClusterState } from '../../../src/core/state';
 import { type Happening } from '../world/journal';
 import { type Checker } from './checker';
@@ -22,4 +22,4 @@ export class Paused implements Checker {
 }
 
 const roleOf = ({ term, primary, change }: ClusterState): string =>
-  `term ${term}, ${primary ?? 'nobody'}, ${change?.phase ?? 'no change'}`;
+  `term ${term}, ${primary ?? 'no primary'}, ${change?.phase ?? 'no change'}`;

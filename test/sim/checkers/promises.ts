@@ -1,4 +1,4 @@
-/** What clients were promised: how far the WAL must be kept, on every branch. */
+/** Tracks the WAL position on each branch up to which clients were guaranteed durability. */
 import { type Happening } from '../world/journal';
 import { contains, type Branch, type Position } from '../world/wal';
 import { type Truth } from './checker';
@@ -6,7 +6,10 @@ import { type Truth } from './checker';
 export class Promises {
   readonly #truth: Truth;
   readonly #ends = new Map<Branch, number>();
-  /** The present term began while every acknowledged commit was guaranteed to be elsewhere. */
+  /**
+   * Whether every acknowledged commit was guaranteed to be on a standby when the current term
+   * began.
+   */
   #isGuaranteed = false;
 
   constructor(truth: Truth) {
@@ -27,7 +30,7 @@ export class Promises {
         return;
       }
       case 'promoted':
-        // What a failover was allowed to lose need not be kept for ever.
+        // Stop tracking commits that the failover was allowed to lose.
         if (this.#mayLose()) this.#forget(this.#missingIn(happening.from));
         return;
       default:
@@ -35,12 +38,12 @@ export class Promises {
     }
   }
 
-  /** What must not be lost now. */
+  /** Returns the positions that must not be lost. */
   all(): readonly Position[] {
     return [...this.#ends].map(([branch, lsn]) => ({ branch, lsn }));
   }
 
-  /** What this promotion gives up, and must not. */
+  /** Returns the guaranteed positions that a promotion at `from` would lose. */
   brokenBy(from: Position): readonly Position[] {
     return this.#mayLose() ? [] : this.#missingIn(from);
   }
@@ -66,8 +69,9 @@ export class Promises {
   }
 
   /**
-   * By the record: what the primary's PostgreSQL does must imply it, and this is what is checked. A
-   * former primary that was asynchronous, and is thawed, promises nothing of the present term.
+   * The state record determines whether a commit is guaranteed, and PostgreSQL's behavior is
+   * checked against it. Commits of a thawed, asynchronous former primary carry no guarantee in the
+   * current term.
    */
   #isBinding({ server, isSynchronous }: Extract<Happening, { kind: 'acknowledged' }>): boolean {
     const state = this.#truth.state;

@@ -1,8 +1,8 @@
-/** L1: once the faults are over, the cluster reaches its spec. */
+/** L1: the cluster converges to its spec once all faults have ended. */
 import { contains } from '../world/wal';
 import { type World } from '../world/world';
 
-/** What is still missing; null when the cluster is as its spec wants it. */
+/** Describes how the cluster differs from its spec, or returns null if it has converged. */
 export function missing(world: World): string | null {
   return (
     missingOfState(world) ??
@@ -16,7 +16,7 @@ export function missing(world: World): string | null {
 function missingOfState({ state }: World): string | null {
   if (state?.primary == null) return 'there is no primary';
   if (state.change !== null) return `a ${state.change.kind} is ${state.change.phase}`;
-  return state.paused === null ? null : 'it is paused';
+  return state.paused === null ? null : 'the cluster is paused';
 }
 
 function missingOfServers(world: World, primaryName: string): string | null {
@@ -30,26 +30,29 @@ function missingOfServers(world: World, primaryName: string): string | null {
     }
     const standby = world.postgresOf(name);
     const isStreaming = standby?.role === 'standby' && standby.receiver?.isStreaming === true;
-    if (!isStreaming) return `${name} does not stream`;
+    if (!isStreaming) return `${name} is not streaming`;
     if (!contains(primary.end, standby.end)) return `${name} is not a copy of ${primaryName}`;
   }
   return null;
 }
 
-/** Who has a declared upstream follows that one, unless either of them has something else to do. */
+/** A standby must stream from its declared upstream, unless it is the declared primary. */
 function missingOfTree(world: World): string | null {
   const { spec, state } = world;
   for (const { name, upstream } of spec.servers) {
     if (upstream === undefined || name === state?.primary || name === spec.primary) continue;
     const followed = world.postgresOf(name)?.data?.upstream?.through?.host ?? state?.primary;
     if (followed !== upstream) {
-      return `${name} follows ${followed ?? 'nobody'} instead of ${upstream}`;
+      return `${name} follows ${followed ?? 'no server'} instead of ${upstream}`;
     }
   }
   return null;
 }
 
-/** Where commits must wait for standbys, a restart of one may be a person's decision. */
+/**
+ * Settings are not checked if durability is required, because a standby may then need a manual
+ * restart.
+ */
 function missingOfSettings(world: World): string | null {
   const { spec, state } = world;
   if (spec.replication.synchronous?.durability === 'required') return null;
@@ -59,7 +62,7 @@ function missingOfSettings(world: World): string | null {
       (spec.sharedStorage === undefined || name === state?.primary) &&
       JSON.stringify(world.postgresOf(name)?.startedWith) !== wanted,
   );
-  return late === undefined ? null : `${late.name} runs with other settings than declared`;
+  return late === undefined ? null : `the settings of ${late.name} differ from the spec`;
 }
 
 function missingOfContract({ state, spec }: World): string | null {
@@ -68,7 +71,7 @@ function missingOfContract({ state, spec }: World): string | null {
     return 'the standbys are not peers of the primary';
   }
   if ((spec.replication.synchronous === null) !== (state?.sync.guaranteed == null)) {
-    return 'replication is not as synchronous as the spec wants it';
+    return 'synchronous replication does not match the spec';
   }
   return null;
 }

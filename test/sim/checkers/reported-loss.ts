@@ -48,7 +48,7 @@ export class ReportedLoss implements Checker {
         return `${missing}, but no loss is listed`;
       }
       if (lossVerdict(lastChange) === 'none' && lastChange.terms?.includes(term) === true) {
-        return `${missing}, but the status reports "nothing lost"`;
+        return `${missing}, but the status reports "no data lost"`;
       }
     }
     return null;

@@ -1,4 +1,4 @@
-/** S8: on shared storage nothing that was acknowledged is lost, whoever takes over. */
+/** S8: on shared storage, no acknowledged commit is lost, regardless of which server takes over. */
 import { type Happening } from '../world/journal';
 import { contains, positionText, type Position } from '../world/wal';
 import { type Checker, type Truth } from './checker';
@@ -21,12 +21,12 @@ export class SharedData implements Checker {
       case 'promoted':
         return this.#isKeptIn(happening.from)
           ? null
-          : `${happening.server} is promoted at ${positionText(happening.from)} without what was acknowledged`;
+          : `${happening.server} was promoted at ${positionText(happening.from)} without all acknowledged commits`;
       case 'discarded': {
         const { server } = happening;
         const others = this.#truth.servers().filter(({ name }) => name !== server);
         const isThere = others.some(({ end }) => end !== null && this.#isKeptIn(end));
-        return isThere ? null : `${server} gave up the only copy of what was acknowledged`;
+        return isThere ? null : `${server} discarded the only copy of acknowledged commits`;
       }
       default:
         return null;
@@ -37,7 +37,7 @@ export class SharedData implements Checker {
     return this.#latest === null || contains(end, this.#latest);
   }
 
-  /** It answers what it had begun, and is stopped. */
+  /** A thawed server may acknowledge in-flight commits before it is stopped. */
   #isJustThawed(server: string, atMs: number): boolean {
     const thawedAtMs = this.#truth.servers().find(({ name }) => name === server)?.thawedAtMs;
     return thawedAtMs !== undefined && atMs - thawedAtMs <= THAW_MS;

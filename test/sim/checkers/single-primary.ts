@@ -2,10 +2,7 @@
 import { type Happening, type ServerTruth } from '../world/journal';
 import { type Checker, type Truth } from './checker';
 
-/**
- * A machine that stood still does not know it yet: its guard kills PostgreSQL so soon after it goes
- * on, or sees that time has passed.
- */
+/** The time that the guard needs to kill PostgreSQL after a frozen or suspended machine resumes. */
 export const THAW_MS = 60;
 
 export class SinglePrimary implements Checker {

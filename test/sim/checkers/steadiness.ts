@@ -1,6 +1,6 @@
 /**
- * L2: a machine that is merely busy keeps its primary, and the primary its sessions. So does one whose
- * standby is lost while nobody can lead, if there is another.
+ * L2: a healthy primary is not stopped by CPU starvation, or by the loss of one of two standbys
+ * while there is no leading operator.
  */
 import { type Happening } from '../world/journal';
 import { type Checker, type Truth } from './checker';
@@ -16,7 +16,7 @@ export class Steadiness implements Checker {
   see(happening: Happening): string | null {
     if (happening.kind !== 'not-writable') return null;
     return happening.server === this.#truth.state?.primary
-      ? `${happening.server} was stopped, though nothing was wrong with it`
+      ? `${happening.server} was stopped although it was healthy`
       : null;
   }
 }

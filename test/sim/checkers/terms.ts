@@ -1,4 +1,4 @@
-/** S2: terms only grow, and each has one primary. */
+/** S2: the term never decreases, and each term has one primary. */
 import { type Happening } from '../world/journal';
 import { type Checker } from './checker';
 
@@ -20,11 +20,11 @@ export class Terms implements Checker {
     this.#primaries.set(after.term, after.primary);
     return known === undefined || known === after.primary
       ? null
-      : `term ${after.term} has two primaries: ${known ?? 'nobody'} and ${after.primary ?? 'nobody'}`;
+      : `term ${after.term} has two primaries: ${known ?? 'none'} and ${after.primary ?? 'none'}`;
   }
 
   #promoted(server: string): string | null {
     const isNamed = [...this.#primaries.values()].includes(server);
-    return isNamed ? null : `${server} is promoted and was never named primary`;
+    return isNamed ? null : `${server} was promoted without being recorded as primary`;
   }
 }

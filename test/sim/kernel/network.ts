@@ -1,14 +1,14 @@
 /**
- * Messages between machines. They take time, overtake each other, get lost and are sent again as
- * TCP does it: so a question may arrive long after the one who asked has given it up.
+ * Simulates messages between machines, with delay, reordering, loss and TCP-like retransmission. A
+ * request can therefore arrive long after its sender has timed out.
  */
 import { type Random } from './random';
 import { type Scheduler } from './scheduler';
 
-/** What a message is part of: a fault may hit one kind of traffic and not the others. */
+/** The kind of traffic. A fault can affect individual channels. */
 export type Channel = 'control' | 'peers' | 'replication' | 'raft';
 
-/** Traffic that does not get through, in one direction; null stands for every one. */
+/** Blocks traffic in one direction. A null field matches everything. */
 export interface Cut {
   readonly channels: readonly Channel[] | null;
   readonly from: string | null;
@@ -23,16 +23,16 @@ interface Message {
 }
 
 export interface Weather {
-  /** Median of the time a message takes. */
+  /** The median message latency. */
   readonly delayMs: number;
-  /** Share of messages that have to be sent again. */
+  /** The fraction of messages that must be retransmitted. */
   readonly loss: number;
 }
 
 const FAIR: Weather = { delayMs: 0.5, loss: 0 };
-/** TCP's first retransmission; each further one waits twice as long. */
+/** The initial retransmission timeout, which doubles with each attempt. */
 const RETRANSMIT_MS = 200;
-/** After so many attempts the connection is given up. */
+/** The message is dropped after this many attempts. */
 const ATTEMPTS_MAX = 7;
 
 export class Network {
@@ -60,7 +60,7 @@ export class Network {
     return this.#cuts.size === 0 || (this.isOpen(channel, a, b) && this.isOpen(channel, b, a));
   }
 
-  /** Returns what takes the cut away again. */
+  /** Blocks traffic and returns a function that unblocks it. */
   cut(cut: Cut): () => void {
     this.#cuts.add(cut);
     return () => this.#cuts.delete(cut);
@@ -72,11 +72,11 @@ export class Network {
 
   delayMs(): number {
     const { delayMs } = this.#weather;
-    // Mostly about the median, now and then ten times as much.
+    // Latency is usually close to the median, and occasionally ten times higher.
     return delayMs * (this.#random.chance(0.05) ? 10 : 1) * (0.5 + this.#random.next());
   }
 
-  /** Calls `deliver` in the world, once, or never. */
+  /** Calls `deliver` at most once, outside any simulated process. */
   send(channel: Channel, from: string, to: string, deliver: () => void): void {
     this.#attempt({ channel, from, to, deliver }, 1);
   }

@@ -1,14 +1,14 @@
-/** A program that runs on a machine: it can be stopped for a while, and it can end for ever. */
+/** Simulates a process that can be frozen, thawed and killed. */
 import { type Scheduler, type SimEvent } from './scheduler';
 
-/** The clocks of one machine, shared by all of its programs. */
+/** The clocks of one machine, shared by all of its processes. */
 export class MachineClock {
   readonly #scheduler: Scheduler;
-  /** What its monotonic clock shows at the beginning, and how fast it goes. */
+  /** The initial value of the monotonic clock. */
   readonly #bootMs: number;
   readonly #rate: number;
   #wallOffsetMs = 0;
-  /** True time for which it has stood still, up to the last time that it went on. */
+  /** The total time spent suspended, as of the last resume. */
   #lostMs = 0;
   #stoppedAtMs: number | null = null;
   readonly #listeners = new Set<() => void>();
@@ -19,18 +19,18 @@ export class MachineClock {
     this.#rate = 1 + driftPpm / 1_000_000;
   }
 
-  /** CLOCK_MONOTONIC: stands still while the machine is suspended. */
+  /** Models CLOCK_MONOTONIC, which stops while the machine is suspended. */
   monotonicMs(): number {
     const nowMs = this.#stoppedAtMs ?? this.#scheduler.nowMs;
     return this.#bootMs + (nowMs - this.#lostMs) * this.#rate;
   }
 
-  /** CLOCK_BOOTTIME. */
+  /** Models CLOCK_BOOTTIME, which includes time spent suspended. */
   boottimeMs(): number {
     return this.#bootMs + this.#scheduler.nowMs * this.#rate;
   }
 
-  /** The machine is suspended: none of its programs runs, and its timers do not either. */
+  /** Suspends the machine, which stops its timers. */
   suspend(): void {
     this.#stoppedAtMs ??= this.#scheduler.nowMs;
   }
@@ -41,18 +41,21 @@ export class MachineClock {
     for (const tell of this.#listeners) tell();
   }
 
-  /** For programs that look at the clock all the time; returns what takes this back. */
+  /** Registers a listener for processes that poll the clock. Returns a function that removes it. */
   onResume(tell: () => void): () => void {
     this.#listeners.add(tell);
     return () => this.#listeners.delete(tell);
   }
 
-  /** What a timer that is set now has been delayed by already; one that is set meanwhile is not. */
+  /**
+   * The suspended time that precedes a new timer. It is infinite during a suspension, so that
+   * timers set then are not postponed.
+   */
   get lostMs(): number {
     return this.#stoppedAtMs === null ? this.#lostMs : Infinity;
   }
 
-  /** True time until this clock has gone on by `milliseconds`. */
+  /** Converts a duration on this drifting clock to simulation time. */
   trueMs(milliseconds: number): number {
     return milliseconds / this.#rate;
   }
@@ -61,7 +64,7 @@ export class MachineClock {
     return EPOCH_MS + this.#scheduler.nowMs * this.#rate + this.#wallOffsetMs;
   }
 
-  /** Somebody sets the wall clock. */
+  /** Steps the wall clock. */
   jumpWall(milliseconds: number): void {
     this.#wallOffsetMs += milliseconds;
   }
@@ -71,10 +74,10 @@ const EPOCH_MS = Date.UTC(2026, 0, 1);
 
 export class SimProcess {
   readonly name: string;
-  /** Name of the machine, for the network. */
+  /** The machine's name on the simulated network. */
   readonly host: string;
   readonly clock: MachineClock;
-  /** Whether real code runs in it: then promises have to be waited for after every event. */
+  /** Whether the process runs production code, whose promises must settle after every event. */
   readonly runsCode: boolean;
   readonly #scheduler: Scheduler;
   readonly #held: SimEvent[] = [];
@@ -106,12 +109,12 @@ export class SimProcess {
     return this.#freezes > 0 && this.#isAlive;
   }
 
-  /** `delayMs` of true time. */
+  /** Schedules `act` after `delayMs` of simulation time. */
   after(delayMs: number, act: () => void): SimEvent {
     return this.#scheduler.after(delayMs, act, this);
   }
 
-  /** May be frozen for several reasons at once. */
+  /** Freezes are counted, because several faults can freeze a process at once. */
   freeze(): void {
     this.#freezes += 1;
   }
@@ -125,7 +128,7 @@ export class SimProcess {
     this.#held.push(event);
   }
 
-  /** Whatever it had still to do is never done. */
+  /** Kills the process and discards its pending events. */
   kill(): void {
     if (!this.#isAlive) return;
     this.#isAlive = false;
@@ -134,7 +137,7 @@ export class SimProcess {
     this.#ends.clear();
   }
 
-  /** What the kernel does when it ends; returns what takes this back. */
+  /** Registers cleanup for when the process exits. Returns a function that unregisters it. */
   onEnd(end: () => void): () => void {
     this.#ends.add(end);
     return () => this.#ends.delete(end);

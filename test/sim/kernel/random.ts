@@ -1,6 +1,9 @@
-/** Random numbers that are the same for the same seed. */
+/** A deterministic, seeded random number generator. */
 
-/** One stream (mulberry32). Every purpose has its own, so that a change to one moves no other. */
+/**
+ * A mulberry32 stream. Each purpose uses a separate stream, so that changing one does not affect
+ * the others.
+ */
 export class Random {
   readonly #seed: number;
   #state: number;
@@ -10,7 +13,7 @@ export class Random {
     this.#state = this.#seed;
   }
 
-  /** A stream of its own, the same for the same seed and name. */
+  /** Derives an independent stream from the seed and a name. */
   fork(name: string): Random {
     let hash = this.#seed ^ 0x811c9dc5;
     for (let index = 0; index < name.length; index += 1) {
@@ -19,7 +22,7 @@ export class Random {
     return new Random(Math.imul(hash ^ (hash >>> 15), 0x85ebca6b));
   }
 
-  /** At least 0, less than 1. */
+  /** Returns a number in the range [0, 1). */
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), 1 | this.#state);
@@ -31,7 +34,7 @@ export class Random {
     return min + (max - min) * this.next();
   }
 
-  /** Both ends included. */
+  /** Returns an integer between `min` and `max`, inclusive. */
   integer(min: number, max: number): number {
     return Math.floor(this.between(min, max + 1));
   }
@@ -42,7 +45,7 @@ export class Random {
 
   pick<T>(items: readonly T[]): T {
     const item = items[this.integer(0, items.length - 1)];
-    if (item === undefined) throw new Error('nothing to pick from');
+    if (item === undefined) throw new Error('cannot pick from an empty list');
     return item;
   }
 

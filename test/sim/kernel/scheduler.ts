@@ -1,18 +1,18 @@
 /**
- * Time is a queue of events. One event runs at a time, with everything that it sets off in the
- * same moment; then the next one. Nothing in the simulated world happens outside of an event.
+ * A discrete-event scheduler. Each event runs to completion, including its microtasks, before the
+ * next one starts. All simulated activity happens within events.
  */
 import { type SimProcess } from './process';
 
 export interface SimEvent {
   atMs: number;
-  /** Events of the same moment run in the order in which they were asked for. */
+  /** Simultaneous events run in the order in which they were scheduled. */
   order: number;
-  /** In whose program it happens; null: in the world itself. */
+  /** The process that runs the event, or null for the simulation itself. */
   readonly process: SimProcess | null;
   readonly act: () => void;
   isCancelled: boolean;
-  /** What the machine's clock had lost by standing still when the event was asked for. */
+  /** The machine's total suspended time when the event was scheduled. */
   lostMs: number;
 }
 
@@ -24,12 +24,12 @@ export class Scheduler {
   #isStopped = false;
   #eventsRun = 0;
 
-  /** The only true time; nobody in the world can read it. */
+  /** The global simulation time, which simulated processes cannot read. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** Whose code is running. */
+  /** The process that is currently running. */
   get current(): SimProcess | null {
     return this.#current;
   }
@@ -50,7 +50,7 @@ export class Scheduler {
     return event;
   }
 
-  /** No event after the present one. */
+  /** Stops the simulation after the current event. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -60,7 +60,7 @@ export class Scheduler {
   }
 
   async runUntil(endMs: number): Promise<void> {
-    // From here on this is a microtask, so that `drained` waits for all the others.
+    // Continue as a microtask, so that `drained` waits for all other microtasks.
     await Promise.resolve();
     for (;;) {
       const event = this.#queue[0];
@@ -73,7 +73,7 @@ export class Scheduler {
     if (!this.#isStopped) this.#nowMs = Math.max(this.#nowMs, endMs);
   }
 
-  /** Timers do not go on while the machine is suspended. */
+  /** Postpones a timer by the time that its machine was suspended. */
   #postpone(event: SimEvent): boolean {
     const { process, atMs } = event;
     if (process === null || process.isFrozen) return false;
@@ -102,7 +102,7 @@ export class Scheduler {
     this.#eventsRun += 1;
   }
 
-  /** For events that a frozen process could not run: they are due now, in their old order. */
+  /** Reschedules the events that a frozen process missed, in their original order. */
   resume(held: readonly SimEvent[]): void {
     for (const event of held) {
       if (event.isCancelled || this.#postpone(event)) continue;
@@ -145,5 +145,5 @@ export class Scheduler {
 const isEarlier = (a: SimEvent, b: SimEvent): boolean =>
   a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 
-/** Resolves when no microtask is left: Node looks at its ticks only then. */
+/** Resolves once the microtask queue is empty, which is when Node.js processes its tick queue. */
 const drained = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));

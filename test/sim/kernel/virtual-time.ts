@@ -1,6 +1,6 @@
 /**
- * Puts the real code into simulated time: while an event of a simulated process runs, every timer
- * and every clock that it asks for is the process's own. Outside of events nothing is changed.
+ * Runs production code in simulated time. During an event, all timers and clocks belong to the
+ * simulated process. Outside events, they behave normally.
  */
 import timersPromises from 'node:timers/promises';
 import * as clockModule from '../../../src/adapters/clock';
@@ -18,17 +18,17 @@ const real = {
   pause: timersPromises.setTimeout,
 };
 
-/** The scheduler whose world exists at present; one world at a time. */
+/** The active scheduler. Only one simulation runs at a time. */
 let world: Scheduler | null = null;
 
-/** Whose code is running; null outside of every event. */
+/** Returns the running process, or null outside an event. */
 export const currentProcess = (): SimProcess | null => world?.current ?? null;
 
 export function enterWorld(scheduler: Scheduler): void {
   world = scheduler;
 }
 
-/** What Node gives back from `setTimeout`, as far as anybody uses it. */
+/** Implements the subset of Node's `Timeout` that pgswarm uses. */
 class SimTimer {
   readonly #process: SimProcess;
   readonly #act: () => void;
@@ -58,7 +58,7 @@ class SimTimer {
   #isCancelled = false;
 
   #arm(delayMs: number): SimEvent {
-    // Like Node: never less than a millisecond.
+    // As in Node.js, the minimum delay is one millisecond.
     const trueMs = this.#process.clock.trueMs(Math.max(1, Number.isNaN(delayMs) ? 1 : delayMs));
     return this.#process.after(trueMs, () => {
       if (this.#isCancelled) return;
@@ -120,7 +120,7 @@ function pause<T>(
 }
 
 class SimDate extends real.Date {
-  /** Like `Date`'s own; without an argument, the wall clock of whoever asks. */
+  /** Without arguments, the date is taken from the calling process's wall clock. */
   constructor(...given: readonly (string | number)[]) {
     super(...((given.length > 0 ? given : [SimDate.now()]) as [number]));
   }
@@ -130,14 +130,14 @@ class SimDate extends real.Date {
   }
 }
 
-/** After everything that has arrived at the process by now. */
+/** Runs the callback after the process's events that are already due. */
 const immediately = (callback: Callback, ...args: unknown[]): unknown => {
   const process = currentProcess();
   if (process === null) return real.setImmediate(callback, ...args);
   return process.after(0, () => callback(...args));
 };
 
-/** For the whole program; without effect outside of the events of a simulated world. */
+/** Replaces the global timers and clocks. Code outside simulated events is unaffected. */
 export function installVirtualTime(): void {
   Object.assign(globalThis, {
     setTimeout: timer(false, real.setTimeout),
@@ -154,7 +154,7 @@ export function installVirtualTime(): void {
       const clock = currentProcess()?.clock;
       return clock === undefined ? suspendedMs() : clock.boottimeMs() - clock.monotonicMs();
     },
-  });
+  } satisfies Partial<Record<keyof typeof clockModule, unknown>>);
   performance.now = () => currentProcess()?.clock.monotonicMs() ?? real.now();
   Object.assign(timersPromises, { setTimeout: pause });
 }

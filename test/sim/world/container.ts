@@ -1,6 +1,6 @@
 /**
- * One start of an instance: the real instance manager, its guard and PostgreSQL. When the first of
- * them ends, everything ends, as in a container.
+ * Simulates a container with the production instance manager, its guard and PostgreSQL. All
+ * processes exit when the instance manager does.
  */
 import { ControlClient } from '../../../src/adapters/control/client';
 import { PeerClient } from '../../../src/adapters/control/peer-client';
@@ -20,13 +20,13 @@ import { SimLocalPostgres } from './local-postgres';
 import { perform } from './perform';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 
-/** What outlives the container. */
+/** The state that survives the container. */
 export interface Volume {
   readonly postgres: Postgres;
   tag: VolumeTag | null;
   marks: VolumeMarks;
   divergence: Divergence | null;
-  /** Kept until the new copy has been seen streaming. */
+  /** The previous data directory, kept until the new copy is streaming. */
   oldCopy: Data | null;
 }
 
@@ -49,10 +49,10 @@ export interface ContainerOptions {
   readonly onExit: () => void;
 }
 
-/** Node starts, the volume is looked at. */
+/** The time needed to start Node.js and inspect the volume. */
 const BOOT_MS = { min: 200, max: 700 };
 const STOP_GRACE_MS = 60_000;
-/** From the end of PID 1 until the kernel has ended everything else. */
+/** The time between the exit of PID 1 and the termination of all other processes. */
 const KERNEL_MS = { min: 0, max: 30 };
 
 export class Container {
@@ -80,7 +80,7 @@ export class Container {
     return this.#isRunning;
   }
 
-  /** A leader has spoken to it since it was started: before that it promises nothing. */
+  /** Whether the instance has received an assignment. It gives no promises before then. */
   get isTold(): boolean {
     return this.#isTold;
   }
@@ -96,11 +96,11 @@ export class Container {
     if (!this.#isRunning) return;
     this.manager.kill();
     const { scheduler, random } = this.#options;
-    // The kernel does its work also where the processes themselves stand still.
+    // The kernel terminates the processes even if they are frozen.
     scheduler.after(random.between(KERNEL_MS.min, KERNEL_MS.max), () => this.vanish());
   }
 
-  /** The machine is gone. */
+  /** Terminates all processes immediately, as in a power failure. */
   vanish(): void {
     if (!this.#isRunning) return;
     this.#isRunning = false;
@@ -110,7 +110,7 @@ export class Container {
     this.#options.onExit();
   }
 
-  /** SIGTERM. */
+  /** Sends SIGTERM to the instance manager. */
   terminate(): void {
     this.manager.after(0, () => this.#instance?.terminate());
     this.manager.after(STOP_GRACE_MS, () => this.kill());
@@ -120,7 +120,7 @@ export class Container {
     this.#guard?.killed();
   }
 
-  /** Every process of it, those of PostgreSQL included. */
+  /** Freezes all processes in the container, including PostgreSQL. */
   freeze(): void {
     this.#freezes += 1;
     for (const process of this.#processes()) process.freeze();
@@ -202,7 +202,7 @@ export class Container {
     };
   }
 
-  /** The judges know when a report was made, whenever it arrives. */
+  /** Notifies the checkers when a report is created, regardless of when it arrives. */
   #observed(control: ControlClient): ConstructorParameters<typeof Instance>[0]['control'] {
     return {
       beat: (report) => {
@@ -231,7 +231,7 @@ export class Container {
   }
 }
 
-/** What a server sees of the data in another one's folder. */
+/** Reports this server's view of the data in another server's directory. */
 const sharedData = (
   { server }: Postgres,
   world: PostgresWorld,

@@ -1,6 +1,6 @@
 /**
- * Questions and answers over the simulated network, in the place of signed HTTP: the clients of
- * the control API and of the peers' API are the real ones.
+ * Replaces signed HTTP with requests over the simulated network, so that the production control and
+ * peer clients can be used.
  */
 import * as signedExchange from '../../../src/adapters/control/signed-exchange';
 import { type Endpoint } from '../../../src/adapters/control/operator-directory';
@@ -10,7 +10,7 @@ import { type Channel, type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Scheduler } from '../kernel/scheduler';
 
-/** A program that listens. */
+/** A process that accepts requests. */
 export interface Listener {
   readonly process: SimProcess;
   readonly channel: Channel;
@@ -20,9 +20,9 @@ export interface Listener {
 export class Exchange {
   readonly #scheduler: Scheduler;
   readonly #network: Network;
-  /** By `host:port`. */
+  /** The listeners, keyed by `host:port`. */
   readonly #listeners = new Map<string, Listener>();
-  /** Where the machine of an address is, also when nobody listens. */
+  /** Maps an address to its machine, even if no process is listening. */
   readonly #hostOf: (address: string) => string;
   readonly #isUp: (host: string) => boolean;
 
@@ -44,11 +44,11 @@ export class Exchange {
 
   async ask({ host, port }: Endpoint, question: Question): Promise<SignedAnswer> {
     const caller = this.#scheduler.current;
-    if (caller === null) throw new Error('only programs ask');
+    if (caller === null) throw new Error('requests must be sent from a simulated process');
     const gone = new AbortController();
     const hangUp = (): void => {
       if (this.#isUp(caller.host)) {
-        // Whoever listened notices it, on his own clock.
+        // The listener notices the disconnect in its own process.
         const listener = this.#listeners.get(`${host}:${port}`)?.process;
         this.#send('control', caller.host, this.#hostOf(host), () => {
           listener?.after(0, () => gone.abort());
@@ -57,7 +57,7 @@ export class Exchange {
     };
     const forget = caller.onEnd(hangUp);
     return await new Promise((resolve, reject) => {
-      const late = (): void => end(new Error('no answer in time'));
+      const late = (): void => end(new Error('request timed out'));
       const timer = setTimeout(() => afterReading(late), question.timeoutMs);
       const end = (outcome: SignedAnswer | Error): void => {
         forget();
@@ -69,7 +69,7 @@ export class Exchange {
           reject(outcome);
         }
       };
-      const onAbort = (): void => end(new Error('given up'));
+      const onAbort = (): void => end(new Error('request aborted'));
       if (question.signal?.aborted === true) {
         onAbort();
         return;
@@ -114,7 +114,7 @@ export class Exchange {
   }
 }
 
-/** The exchange of the world that exists at present. */
+/** The exchange of the active simulation. */
 let present: Exchange | null = null;
 
 export function enterExchange(exchange: Exchange): void {
@@ -123,16 +123,18 @@ export function enterExchange(exchange: Exchange): void {
 
 class SimSignedExchange {
   async ask(endpoint: Endpoint, question: Question): Promise<SignedAnswer> {
-    if (present === null) throw new Error('there is no world');
+    if (present === null) throw new Error('no simulation is active');
     return await present.ask(endpoint, question);
   }
 
   close(): void {
-    // Its connections are nothing that could stay open.
+    // Simulated connections hold no resources.
   }
 }
 
-/** For the whole program: every client that is built from now on asks in the simulated world. */
+/** Makes all clients created afterward use the simulated network. */
 export function installExchange(): void {
-  Object.assign(signedExchange, { SignedExchange: SimSignedExchange });
+  Object.assign(signedExchange, { SignedExchange: SimSignedExchange } satisfies Partial<
+    Record<keyof typeof signedExchange, unknown>
+  >);
 }

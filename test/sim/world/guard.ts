@@ -1,12 +1,12 @@
-/** A model of the guard: a process of its own beside the instance manager, in the same container. */
+/** Models the guard, a separate process in the instance manager's container. */
 import { type Guard } from '../../../src/instance/lease/guard';
 import { type SimProcess } from '../kernel/process';
 import { type SimEvent } from '../kernel/scheduler';
 import { type Postgres } from './postgres';
 
-/** It looks at the clock so often; after a suspension that is how late it is. */
+/** The guard's polling interval, which bounds its reaction time after a suspension. */
 export const TICK_MS = 50;
-/** Node needs so long to start. */
+/** The startup time of Node.js. */
 const BOOT_MS = 120;
 
 export class SimGuard implements Guard {
@@ -50,7 +50,7 @@ export class SimGuard implements Guard {
     this.#disarm();
   }
 
-  /** SIGKILL; the instance manager starts another one. */
+  /** Kills the guard. The instance manager then restarts it. */
   killed(): void {
     if (!this.#isReady) return;
     this.close();
@@ -73,7 +73,7 @@ export class SimGuard implements Guard {
     if (this.#deadlineMs === Infinity || !this.#isReady) return;
     const { clock } = this.#process;
     const leftMs = clock.trueMs(this.#deadlineMs - clock.boottimeMs());
-    this.#event = this.#process.after(leftMs, () => this.#postgres.kill('the guard kills it'));
+    this.#event = this.#process.after(leftMs, () => this.#postgres.kill('killed by the guard'));
   }
 
   #disarm(): void {

@@ -1,4 +1,4 @@
-/** What happens in the world, as its judges see it: true times, and the truth. */
+/** The events and the true server state that the checkers observe. */
 import { type Decision } from '../../../src/core/decide';
 import { type Report } from '../../../src/core/protocol';
 import { type Situation } from '../../../src/core/situation';
@@ -7,26 +7,26 @@ import { type ClusterState } from '../../../src/core/state';
 import { type Position } from './wal';
 
 export type Happening =
-  /** A PostgreSQL began, or ceased, to accept writes. */
+  /** A server started or stopped accepting writes. */
   | { readonly kind: 'writable' | 'not-writable'; readonly server: string }
   /** A client was told that its write is durable. */
   | {
       readonly kind: 'acknowledged';
       readonly server: string;
       readonly at: Position;
-      /** The client waited for other servers. */
+      /** The commit waited for synchronous standbys. */
       readonly isSynchronous: boolean;
     }
-  /** A standby becomes primary: its WAL up to here is all there is from now on. */
+  /** A standby was promoted, so only its WAL up to this position survives. */
   | { readonly kind: 'promoted'; readonly server: string; readonly from: Position }
-  /** WAL of another history was written after its own: nothing has noticed that they had parted. */
+  /** A standby appended WAL from a different history because a divergence went undetected. */
   | {
       readonly kind: 'corrupted';
       readonly server: string;
       readonly had: Position;
       readonly got: Position;
     }
-  /** WAL that only this data directory may have held is gone from it. */
+  /** A data directory discarded WAL of which it may have held the only copy. */
   | {
       readonly kind: 'discarded';
       readonly server: string;
@@ -39,7 +39,7 @@ export type Happening =
       readonly after: ClusterState;
     }
   | { readonly kind: 'spec'; readonly record: SpecRecord }
-  /** An instance has looked at itself. */
+  /** An instance manager created a report. */
   | { readonly kind: 'reported'; readonly report: Report }
   | {
       readonly kind: 'decided';
@@ -51,14 +51,14 @@ export type Happening =
 
 export type Listener = (happening: Happening, atMs: number) => void;
 
-/** What there is to know about a server in this moment. */
+/** The true current state of a server. */
 export interface ServerTruth {
   readonly name: string;
-  /** Its processes could tell a client right now that a write is durable. */
+  /** Whether the server could acknowledge a commit now. */
   readonly canAcknowledge: boolean;
   readonly end: Position | null;
-  /** Every process of the container stands still, or did until then. */
+  /** Whether the server's processes are frozen. */
   readonly isFrozen: boolean;
-  /** When its guard knew it. */
+  /** When the guard noticed the last thaw. */
   readonly thawedAtMs: number;
 }

@@ -1,4 +1,4 @@
-/** What the instance manager sees of the model, and does to it: the place of `LocalPostgres`. */
+/** Replaces `LocalPostgres`, connecting the instance manager to the PostgreSQL model. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
 import { type PostgresReport, type Problem } from '../../../src/core/protocol';
@@ -15,17 +15,17 @@ import { lsnText } from './wal';
 type Running = Extract<PostgresReport, { state: 'primary' | 'standby' }>;
 type Stopped = Extract<PostgresReport, { state: 'stopped' }>;
 
-/** Whoever looks more often than this sees nothing new, and only costs time. */
+/** Polling more often would reveal nothing new and would slow down the simulation. */
 const POLL_MIN_MS = 25;
 const INSPECT_MS = 5;
 const QUERY_MS = 1;
-/** PostgreSQL says it in its log, and is asked at once. */
+/** The time needed to detect a lost stream from PostgreSQL's log. */
 const STREAM_LOSS_MS = 10;
-/** A standby that does not stream for so long has a reason worth telling. */
+/** A standby reports a problem after it has not streamed for this long. */
 const STREAM_PROBLEM_MS = 2_000;
 
 export class SimLocalPostgres implements PostgresPort {
-  /** Nothing that is simulated needs a restart. */
+  /** The simulation treats every reload as observed immediately. */
   readonly hasSeenReload = true;
   readonly isOutOfReach = false;
   readonly silence = null;
@@ -64,7 +64,10 @@ export class SimLocalPostgres implements PostgresPort {
     return this.#observed ?? { state: 'unknown' };
   }
 
-  /** Its last checkpoint is written, and standbys are still sent their WAL. */
+  /**
+   * Reports a primary as stopped once its shutdown checkpoint is written, even if it is still
+   * sending WAL.
+   */
   get announced(): PostgresReport {
     const isPrimary = this.#isStopping && this.#model.role === 'primary';
     const control = isPrimary ? this.#control : null;
@@ -140,13 +143,14 @@ export class SimLocalPostgres implements PostgresPort {
     this.#throwIfFencedSince(fences);
     if (this.#ended !== null) return;
     const reason = this.#model.isAstray ? 'TimelineDiverged' : 'StartFailed';
-    throw new OperatingError('transient', reason, 'it has ended');
+    throw new OperatingError('transient', reason, 'PostgreSQL exited');
   }
 
   async promote(): Promise<void> {
     const fences = this.#fences;
     this.#throwIfFencedSince(fences);
-    if (this.#ended === null) throw new OperatingError('transient', 'NotRunning', 'it is stopped');
+    if (this.#ended === null)
+      throw new OperatingError('transient', 'NotRunning', 'PostgreSQL is stopped');
     this.#setMayWrite(true);
     this.#throwIfFencedSince(fences);
     const done = new Promise<void>((resolve) =>
@@ -187,7 +191,7 @@ export class SimLocalPostgres implements PostgresPort {
       [() => this.#model.stopFast(), quitAtMs],
       [() => this.#model.quit(), killAtMs],
     ];
-    // Whoever is told may ask for the same again.
+    // Notify only once, because the listener may request another stop.
     if (!wasStopping) this.#onChange();
     this.#model.onLastWrite = () => this.#manager.after(STREAM_LOSS_MS, () => this.#onChange());
     for (const [step, untilMs] of steps) {
@@ -196,7 +200,7 @@ export class SimLocalPostgres implements PostgresPort {
       step();
       if (await this.#endsWithin(ended, leftMs)) return;
     }
-    this.#model.kill('it does not stop in time');
+    this.#model.kill('shutdown timed out');
     await ended;
   }
 
@@ -209,7 +213,7 @@ export class SimLocalPostgres implements PostgresPort {
   }
 
   async #end(): Promise<void> {
-    // Backends may be left where the postmaster alone was killed.
+    // Backends can survive if only the postmaster was killed.
     this.#model.kill('its postmaster is gone');
     while (this.#model.process !== null) await pause(QUERY_MS);
     this.#observed = null;
@@ -274,7 +278,7 @@ export class SimLocalPostgres implements PostgresPort {
     this.#onChange();
   }
 
-  /** Each of the simulated parameters takes a restart. */
+  /** All simulated parameters require a restart. */
   #pending(): readonly string[] {
     const { data, startedWith } = this.#model;
     const told = data?.parameters ?? {};

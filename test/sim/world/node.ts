@@ -1,4 +1,4 @@
-/** A machine in the Swarm: a manager, with an operator on it and at most one instance. */
+/** Simulates a Swarm manager that runs an operator and at most one server. */
 import { type TaskSeen } from '../../../src/core/observation';
 import { type ServiceDesired } from '../../../src/core/steps';
 import { NO_MARKS } from '../../../src/instance/volume/volume';
@@ -11,16 +11,16 @@ import { type World } from './world';
 
 const OPERATOR_BOOT_MS = { min: 300, max: 1_500 };
 const OPERATOR_STOP_MS = 3_000;
-/** Swarm's delay before it starts a task again, and what it takes until the container runs. */
+/** Swarm's restart delay plus the container's startup time. */
 const RESTART_MS = { min: 2_000, max: 3_500 };
 const CREATE_MS = { min: 300, max: 1_500 };
-/** Until a node's agent has told the managers how a container ended. */
+/** The time until a node's agent reports a container exit to the managers. */
 const TASK_REPORT_MS = { min: 50, max: 900 };
 const AGENT_RETRY_MS = 500;
-/** A node that has not been heard of for so long is `down`. */
+/** A node is marked `down` after it has been unreachable for this long. */
 const DOWN_AFTER_MS = 15_000;
 const LOOK_MS = 1_000;
-/** Swarm ends what ran on a node that was down, and starts it anew. */
+/** The time until Swarm replaces the tasks of a node that was down. */
 const REPLACED_MS = { min: 1_000, max: 10_000 };
 
 export class SimNode {
@@ -54,7 +54,7 @@ export class SimNode {
     return this.#isUp && this.#freezes === 0;
   }
 
-  /** Its kernel answers, whatever its programs do. */
+  /** Whether the kernel responds, regardless of the state of its processes. */
   get isPowered(): boolean {
     return this.#isUp;
   }
@@ -78,11 +78,11 @@ export class SimNode {
 
   // ── faults ───────────────────────────────────────────────────────────────────────────────
 
-  /** The power is cut. */
+  /** Simulates a power failure. */
   crash(): void {
     if (!this.#isUp) return;
     this.#isUp = false;
-    this.#note('loses its power');
+    this.#note('loses power');
     this.#operatorProcess?.kill();
     this.#container?.vanish();
     this.#world.raft.reconsider();
@@ -106,7 +106,7 @@ export class SimNode {
     this.#world.raft.reconsider();
   }
 
-  /** `noticedInMs`: its guard knows so late that time has passed. */
+  /** `noticedInMs` is the delay before the guard notices that time has passed. */
   thaw(noticedInMs = 0): void {
     this.#freezes -= 1;
     this.#note('is thawed');
@@ -116,7 +116,7 @@ export class SimNode {
     this.#world.raft.reconsider();
   }
 
-  /** A laptop that is closed: its clock stands still, too. */
+  /** Freezes the machine and also stops its monotonic clock. */
   suspend(): void {
     this.clock.suspend();
     this.freeze();
@@ -132,7 +132,7 @@ export class SimNode {
     if (this.#volume !== null) this.#world.frozen(this.#volume.postgres.server, true);
   }
 
-  /** One that has ended meanwhile stays as it is. */
+  /** Thawing has no effect on a container that has exited in the meantime. */
   thawContainer(frozen: Container, noticedInMs = 0): void {
     frozen.thaw();
     if (this.#volume !== null) {
@@ -140,7 +140,7 @@ export class SimNode {
     }
   }
 
-  /** `docker node update --availability drain`: nothing that has a place elsewhere runs here. */
+  /** Simulates `docker node update --availability drain`. */
   drain(): void {
     this.#isContainerWanted = false;
     this.#world.swarm.setNode(this.name, { availability: 'drain' });
@@ -160,7 +160,7 @@ export class SimNode {
     if (this.#isUp) this.#startOperator();
   }
 
-  /** SIGTERM; Swarm starts another one. */
+  /** Sends SIGTERM to the operator, which Swarm then restarts. */
   terminateOperator(): void {
     const process = this.#operatorProcess;
     process?.after(0, () => this.#operator?.terminate());
@@ -172,7 +172,7 @@ export class SimNode {
     });
   }
 
-  /** Its operator and its instance manager, as far as they run. */
+  /** The node's running operator and instance manager processes. */
   get programs(): readonly SimProcess[] {
     const all = [this.#operatorProcess, this.container?.manager ?? null];
     return all.flatMap((process) => (process?.isAlive === true ? [process] : []));
@@ -211,7 +211,7 @@ export class SimNode {
 
   // ── the instance ─────────────────────────────────────────────────────────────────────────
 
-  /** Swarm has a service for this node. */
+  /** Schedules a service on this node. */
   run(service: ServiceDesired): void {
     this.#service = service;
     this.#isContainerWanted = true;
@@ -264,12 +264,12 @@ export class SimNode {
   }
 
   #exited(taskId: string): void {
-    this.#note(`the container of ${taskId} has ended`);
+    this.#note(`the container of ${taskId} has exited`);
     this.#reportExit(taskId, TASK_REPORT_MS);
     if (this.#isUp) this.#startLater(RESTART_MS);
   }
 
-  /** When the node can be heard. */
+  /** Reports a container exit as soon as the node can reach the managers. */
   #reportExit(taskId: string, { min, max }: typeof TASK_REPORT_MS): void {
     const { scheduler, random, raft, swarm } = this.#world;
     scheduler.after(random.between(min, max), () => {
@@ -292,7 +292,7 @@ export class SimNode {
     };
   }
 
-  /** What the managers believe of this node. */
+  /** Periodically updates the node's state as seen by the managers. */
   #lookForNode(): void {
     const { scheduler, raft, swarm, random } = this.#world;
     scheduler.after(LOOK_MS, () => {
@@ -300,7 +300,7 @@ export class SimNode {
       this.#silentMs = isHeard ? 0 : this.#silentMs + LOOK_MS;
       const seen = swarm.nodes.find(({ hostname }) => hostname === this.name);
       if (!isHeard && this.#silentMs >= DOWN_AFTER_MS && seen?.state === 'ready') {
-        // Without a majority nobody is left to say so.
+        // Without a quorum, the managers cannot mark the node as down.
         if (raft.leader !== null && raft.isServing(raft.leader)) {
           swarm.setNode(this.name, { state: 'down' });
         }

@@ -1,4 +1,4 @@
-/** One start of an operator: the real one, on simulated Raft and Swarm. */
+/** Runs the production operator against the simulated Raft store and Swarm. */
 import { HEARTBEAT_PATH } from '../../../src/adapters/control/server';
 import { type SignedAnswer } from '../../../src/adapters/control/signed-exchange';
 import { elapsedMs } from '../../../src/adapters/clock';
@@ -14,7 +14,7 @@ import { type Raft } from './raft';
 
 export interface OperatorOptions {
   readonly process: SimProcess;
-  /** Host name. */
+  /** The node's host name. */
   readonly node: string;
   readonly holder: string;
   readonly address: string;
@@ -34,11 +34,11 @@ export interface RunningOperator {
   readonly process: SimProcess;
   readonly operator: Operator;
   readonly leadership: Leadership;
-  /** SIGTERM. */
+  /** Simulates SIGTERM. */
   readonly terminate: () => void;
 }
 
-/** To be called in an event of the process. */
+/** Must be called within an event of the operator's process. */
 export function startOperator(options: OperatorOptions): RunningOperator {
   const { process, node, holder, address, swarm, exchange, log, newUid } = options;
   const store = storeOf(options.raft, process);
@@ -91,7 +91,7 @@ function beat(operator: Operator, body: string): Promise<SignedAnswer> {
   return Promise.resolve({ status, body: JSON.stringify(answer) });
 }
 
-/** As `adapters/control/server` does it. */
+/** Mirrors the watch handler in `adapters/control/server`. */
 async function watch(
   { operator, leadership }: Pick<RunningOperator, 'operator' | 'leadership'>,
   body: string,
@@ -103,7 +103,7 @@ async function watch(
   }
   const { cluster, server, digest, bootId } = JSON.parse(body) as Record<string, string>;
   const ended = new AbortController();
-  const late = new DOMException('the watch has lasted long enough', 'TimeoutError');
+  const late = new DOMException('the watch timed out', 'TimeoutError');
   const timer = setTimeout(() => ended.abort(late), WATCH_TIMEOUT_MS);
   const request = { server: server ?? '', digest: digest ?? '', bootId: bootId ?? '' };
   const signal = AbortSignal.any([gone, ended.signal]);

@@ -1,4 +1,4 @@
-/** The instance's actions on the model: the place of `instance/perform`. */
+/** Replaces `instance/perform`, applying the instance manager's actions to the model. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
 import { forkOf } from '../../../src/core/replication/timelines';
@@ -40,7 +40,7 @@ type Perform<Kind extends Action['kind']> = (
 ) => Promise<void>;
 
 const notSimulated = async (): Promise<void> => {
-  await Promise.reject(new Error('nothing is restored in the simulation'));
+  await Promise.reject(new Error('restores are not simulated'));
 };
 
 const notSubscribed = async (): Promise<void> => {
@@ -74,7 +74,8 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   },
   rewind,
   reclone,
-  'release-rows': async () => await Promise.reject(new Error('no standby sends feedback here')),
+  'release-rows': async () =>
+    await Promise.reject(new Error('hot standby feedback is not simulated')),
   settle: async ({ model, state, volume, world }) => {
     state.set({ rejoin: null });
     const { oldCopy } = volume;
@@ -187,14 +188,14 @@ async function start(performer: Performer, _: unknown, signal: AbortSignal): Pro
   if (assignment !== null) state.set({ settingsApplied: assignment.settings });
 }
 
-/** As `instance/perform` does it. */
+/** Mirrors how `instance/perform` starts a standby. */
 async function startStandby(
   performer: Performer,
   { upstream }: Extract<Action, { kind: 'start-standby' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state } = performer;
-  if (model.data === null) throw new Error('nothing to start');
+  if (model.data === null) throw new Error('could not start the standby: no data directory exists');
   if (upstream !== null) {
     model.data.upstream = upstream;
     state.set({ upstream });
@@ -229,7 +230,9 @@ async function clone(
   performer.state.set({ upstream: from });
 }
 
-/** As `instance/shared-storage` does it: what changed meanwhile is copied again. */
+/**
+ * Mirrors `instance/shared-storage`: the copy is repeated if the source changed in the meantime.
+ */
 async function takeOver(
   performer: Performer,
   { from, volumeId }: Extract<Action, { kind: 'take-over' }>,
@@ -264,7 +267,7 @@ async function reclone(
   const { model, postgres, state, volume } = performer;
   if (!volume.marks.isHalfRewound) await standingTo(performer, upstream, signal);
   if (volume.oldCopy !== null && model.data?.isStandby === false) {
-    throw new OperatingError('refused', 'OldCopyInTheWay', 'there is an old copy already');
+    throw new OperatingError('refused', 'OldCopyInTheWay', 'an old copy already exists');
   }
   const copy = await copyOf(performer, upstream, signal);
   volume.oldCopy ??= model.data;
@@ -288,7 +291,7 @@ async function rewind(
   const had = model.data.end;
   mark(volume, state, { isHalfRewound: true });
   const has = commonAncestor(had, source.end);
-  // From here on the data directory cannot be started, until it is done.
+  // The data directory is unusable until the rewind completes.
   model.data = { ...model.data, end: has, isStandby: true, upstream, slots: new Set() };
   world.happen({ kind: 'discarded', server: model.server, had, has });
   try {
@@ -302,7 +305,10 @@ async function rewind(
   }
 }
 
-/** As `instance/rejoin/compare` does it: by the numbers that both know, which is not the truth. */
+/**
+ * Mirrors `instance/rejoin/compare`, which compares timeline IDs and LSNs rather than the true WAL
+ * history.
+ */
 async function standingTo(
   performer: Performer,
   upstream: Upstream,
@@ -313,11 +319,15 @@ async function standingTo(
   primaryOn(performer, upstream);
   if (postgres.report.state !== 'stopped') await postgres.stop(STOP_LIMITS);
   const { end } = primaryOn(performer, upstream);
-  // As the control data say it: a copy that was rewound belongs to where it is whole.
+  // As in the control file, a rewound copy is positioned at its minimum recovery point.
   const own = model.data?.consistentFrom ?? model.end;
   const fork = forkOf(lineageOf(own), lineageOf(end));
   if (fork === 'unrelated') {
-    throw new OperatingError('refused', 'NoCommonTimeline', `nothing of ${upstream.server}'s`);
+    throw new OperatingError(
+      'refused',
+      'NoCommonTimeline',
+      `no timeline in common with ${upstream.server}`,
+    );
   }
   if (fork === 'endless') {
     if (own.lsn <= end.lsn) return { kind: 'aligned' };
@@ -352,7 +362,7 @@ async function copyOf(performer: Performer, from: Upstream, signal: AbortSignal)
   };
 }
 
-/** The upstream, when it answers and is a primary. */
+/** Returns the upstream, or throws unless it is a reachable primary. */
 function primaryOn({ model, world }: Performer, { host }: Upstream): Postgres {
   const upstream = world.find(host);
   const isThere =
@@ -388,4 +398,4 @@ async function takes(
 }
 
 const unreachable = (code: string): OperatingError =>
-  new OperatingError('transient', code, 'the server does not answer');
+  new OperatingError('transient', code, 'the server is not responding');

@@ -1,6 +1,6 @@
 /**
- * A model of one server's PostgreSQL: what is on its disk, and what runs. Clients write all the
- * time to whoever accepts; every acknowledgement is a happening.
+ * Models one server's PostgreSQL data and processes. Clients write continuously to any writable
+ * server, and every acknowledgement is reported to the checkers.
  */
 import { type SyncSet, type Upstream } from '../../../src/core/protocol';
 import { type Network } from '../kernel/network';
@@ -20,57 +20,57 @@ import {
 
 /** The data directory. */
 export interface Data {
-  /** Everything before is on disk, whatever happens. */
+  /** All WAL before this position is durable. */
   end: Position;
-  /** In PostgreSQL's words, as `pg_controldata` shows it. */
+  /** The cluster state, as shown by `pg_controldata`. */
   clusterState: string;
   checkpointLsn: number;
-  /** `standby.signal` is there. */
+  /** Whether `standby.signal` exists. */
   isStandby: boolean;
   upstream: Upstream | null;
   sync: SyncSet | null;
-  /** In its configuration file. */
+  /** The parameters in the configuration file. */
   parameters?: Readonly<Record<string, string>>;
   readonly slots: Set<string>;
-  /** A rewound copy can be used from here on only; null for every other. */
+  /** The minimum recovery point of a rewound copy; null for other copies. */
   consistentFrom: Position | null;
 }
 
-/** How this server's machine behaves; faults change it. */
+/** The timing and failure behavior of a server, which faults modify. */
 export interface Temper {
-  /** Time that a fast stop takes. */
+  /** The duration of a fast shutdown. */
   stopMs: number;
-  /** SIGINT and SIGQUIT have no effect: only SIGKILL ends it. */
+  /** PostgreSQL ignores SIGINT and SIGQUIT, and exits only on SIGKILL. */
   isStuck: boolean;
   recoveryMs: number;
-  /** The standby's disk is so slow. */
+  /** The standby's WAL flush latency. */
   flushMs: number;
-  /** Nothing can be written, so that it does not start either. */
+  /** Writes fail, which also prevents startup. */
   isDiskFull: boolean;
-  /** A standby that was started again reads its own WAL for up to so long, and only then streams. */
+  /** The maximum time that a restarted standby spends replaying local WAL before it streams. */
   readingMs: number;
 }
 
 export interface PostgresWorld {
   readonly network: Network;
   readonly random: Random;
-  /** By the name under which it is found on the network. */
+  /** Finds a server by its network name. */
   readonly find: (server: string) => Postgres | null;
   readonly happen: (happening: Happening) => void;
   readonly trace: (who: string, text: () => string) => void;
 }
 
-/** The processes of one start. */
+/** The state of a running PostgreSQL instance. */
 interface Run {
   readonly process: SimProcess;
   phase: 'starting' | 'running' | 'stopping';
   role: 'primary' | 'standby';
-  /** The postmaster is gone, its backends are not yet. */
+  /** The postmaster has exited, but its backends are still running. */
   isOrphaned: boolean;
-  /** A standby that still reads its own WAL is here; null: it has read all of it. */
+  /** The replay position within local WAL; null once all local WAL has been replayed. */
   readLsn: number | null;
   sync: SyncSet | null;
-  /** What some of its processes still go by; undefined once all have reloaded. */
+  /** The previous set, which some processes still use; undefined once all have reloaded. */
   formerSync: SyncSet | null | undefined;
   /** Commits that wait for a standby. */
   readonly waiting: Position[];
@@ -89,36 +89,39 @@ const SOUND: Temper = {
   readingMs: 300,
 };
 
-/** Time between two writes of the clients. */
+/** The interval between client writes. */
 const WRITE_MS = { min: 40, max: 160 };
 const READY_STANDBY_MS = { min: 40, max: 120 };
-/** What a standby that was started again has to read: since the last restart point. */
+/** The number of records since the last restartpoint, which a restarted standby must replay. */
 const READ_AGAIN_RECORDS = 200;
 const READ_STEPS = 10;
 const PROMOTE_MS = { min: 10, max: 60 };
-/** Until the last process has read its configuration again. */
+/** The time until all processes have reloaded the configuration. */
 const RELOAD_MS = { min: 1, max: 150 };
 const QUIT_MS = { min: 5, max: 80 };
 const KILL_MS = { min: 1, max: 60 };
-/** Backends end when they notice that the postmaster is gone; a busy one finishes its command. */
+/**
+ * Backends exit when they notice that the postmaster has died, after finishing their current
+ * command.
+ */
 const ORPHANS_MS = { min: 0, max: 400 };
 /** A fast stop waits for the standbys that are connected, up to `wal_sender_timeout`. */
 const SHUTDOWN_WAIT_MS = 3_000;
 const SHUTDOWN_POLL_MS = 10;
 
 export class Postgres {
-  /** Of the last start; each of those that are simulated takes one. */
+  /** The parameters in effect since the last start. All simulated parameters require a restart. */
   startedWith: Readonly<Record<string, string>> = {};
-  /** Whoever looks after this server is told. */
+  /** Notifies the instance manager when streaming stops. */
   onStreamLost: () => void = () => undefined;
-  /** Of a primary that stops in order. */
+  /** Called when a primary has written its shutdown checkpoint. */
   onLastWrite: () => void = () => undefined;
   readonly server: string;
   readonly host: string;
   readonly temper: Temper = { ...SOUND };
   readonly #world: PostgresWorld;
   data: Data | null = null;
-  /** Of the filling from which the data comes. */
+  /** The ID assigned when the volume was populated. */
   volumeId: string | null = null;
   #run: Run | null = null;
 
@@ -157,7 +160,7 @@ export class Postgres {
     return this.#run?.formerSync === undefined;
   }
 
-  /** How far it has read what is on its own disk: all that PostgreSQL can say until it streams. */
+  /** The replay position, which is the only LSN that PostgreSQL reports before it streams. */
   get readLsn(): number {
     return this.#run?.readLsn ?? this.end.lsn;
   }
@@ -176,8 +179,8 @@ export class Postgres {
   }
 
   /**
-   * A rewound copy whose WAL does not lead any more to where it would be whole: what it was rewound to
-   * was replaced meanwhile. PostgreSQL gives up (`checkTimeLineSwitch` in xlogrecovery.c).
+   * Whether a rewound copy can no longer reach its minimum recovery point, because that timeline
+   * was abandoned. PostgreSQL exits in this case (`checkTimeLineSwitch` in xlogrecovery.c).
    */
   get isAstray(): boolean {
     const { end, consistentFrom = null } = this.data ?? {};
@@ -201,7 +204,7 @@ export class Postgres {
     };
   }
 
-  /** The processes are those of `process`; `onReady` when connections are accepted. */
+  /** Starts PostgreSQL in `process` and calls `onReady` once it accepts connections. */
   start(process: SimProcess, onReady: () => void, onExit: () => void): void {
     const { data } = this;
     if (data === null || this.#run !== null) throw new Error(`${this.server} cannot be started`);
@@ -235,7 +238,7 @@ export class Postgres {
     process.after(readyMs + (crashed ? this.temper.recoveryMs : 0), () => this.#ready());
   }
 
-  /** It asks for a stream only when there is nothing more on its own disk (xlogrecovery.c). */
+  /** A standby starts streaming only after it has replayed all local WAL (xlogrecovery.c). */
   #readOwnWal(run: Run, data: Data): void {
     const beginLsn = Math.max(FIRST_LSN, data.end.lsn - READ_AGAIN_RECORDS * RECORD_BYTES);
     const stepMs = this.#world.random.between(0, this.temper.readingMs) / READ_STEPS;
@@ -271,13 +274,13 @@ export class Postgres {
     for (const tell of run.onReady.splice(0)) tell();
   }
 
-  /** Ends recovery; `onDone` when writes are accepted. */
+  /** Ends recovery and calls `onDone` once the server accepts writes. */
   promote(onDone: () => void): void {
     const run = this.#run;
     if (run?.phase !== 'running' || run.role !== 'standby') return;
     run.receiver.end();
     if (run.readLsn !== null) {
-      // Everything that is there is replayed first.
+      // All local WAL must be replayed before promotion.
       run.process.after(PROMOTE_MS.min, () => this.promote(onDone));
       return;
     }
@@ -298,7 +301,10 @@ export class Postgres {
     });
   }
 
-  /** SIGINT: no new connections, what is under way is rolled back, a last checkpoint. */
+  /**
+   * Simulates SIGINT: rejects new connections, rolls back open transactions and writes a shutdown
+   * checkpoint.
+   */
   stopFast(): void {
     const run = this.#run;
     if (run === null || this.temper.isStuck || run.phase === 'stopping') return;
@@ -306,7 +312,7 @@ export class Postgres {
     this.#stopWriting(run);
     run.phase = 'stopping';
     run.receiver.end();
-    this.#note(() => 'stops fast');
+    this.#note(() => 'starts a fast shutdown');
     run.process.after(this.temper.stopMs, () => {
       const { data } = this;
       if (run !== this.#run || data === null) return;
@@ -330,22 +336,22 @@ export class Postgres {
       return;
     }
     if (wasRunning && run.role !== 'primary') this.data.clusterState = 'shut down in recovery';
-    this.#exit('it was told to stop');
+    this.#exit('shutdown requested');
   }
 
-  /** SIGQUIT: the backends leave at once, a crash recovery follows. */
+  /** Simulates SIGQUIT: backends exit immediately, and the next start requires crash recovery. */
   quit(): void {
     const run = this.#run;
     if (run === null || this.temper.isStuck) return;
     this.#endWithin(run, QUIT_MS, 'SIGQUIT');
   }
 
-  /** SIGKILL to every process. */
+  /** Sends SIGKILL to every process. */
   kill(because: string): void {
     if (this.#run !== null) this.#endWithin(this.#run, KILL_MS, because);
   }
 
-  /** SIGKILL to the postmaster alone: the backends live on for a moment. */
+  /** Sends SIGKILL to the postmaster only. The backends survive briefly. */
   killPostmaster(): void {
     const run = this.#run;
     if (run === null || run.isOrphaned) return;
@@ -355,7 +361,7 @@ export class Postgres {
     this.#endWithin(run, ORPHANS_MS, 'its postmaster is gone');
   }
 
-  /** Nothing of it is left, from one moment to the next: the container or the machine is gone. */
+  /** Terminates all processes instantly, as when the container or machine is lost. */
   vanish(): void {
     if (this.#run !== null) this.#exit('its container is gone');
   }
@@ -369,7 +375,7 @@ export class Postgres {
   #exit(because: string): void {
     const run = this.#run;
     if (run === null) return;
-    this.#note(() => `ends: ${because}`);
+    this.#note(() => `exits: ${because}`);
     this.#stopWriting(run);
     this.#run = null;
     run.receiver.end();
@@ -387,7 +393,7 @@ export class Postgres {
 
   #stopWriting(run: Run): void {
     const wasWritable = run === this.#run && this.isWritable;
-    // Their clients are told nothing: the connection breaks.
+    // Waiting commits are never acknowledged, because their connections are closed.
     run.waiting.length = 0;
     if (wasWritable) {
       run.phase = 'stopping';
@@ -414,7 +420,7 @@ export class Postgres {
     this.#world.happen({ kind: 'acknowledged', server: this.server, at, isSynchronous });
   }
 
-  /** Commits that have enough standbys now. */
+  /** Acknowledges the commits that enough standbys have confirmed. */
   release(): void {
     const run = this.#run;
     if (run === null || !this.isWritable) return;
@@ -425,7 +431,8 @@ export class Postgres {
   }
 
   #isConfirmed({ sync, formerSync, senders }: Run, at: Position): boolean {
-    // The processes reload one by one, and their rules mix (core/replication/sync).
+    // Processes reload independently, so the old and new sets can be combined (see
+    // core/replication/sync).
     const rules = formerSync === undefined ? [sync] : [sync, formerSync];
     if (rules.includes(null)) return true;
     const names = new Set(rules.flatMap((rule) => rule?.names ?? []));
@@ -436,7 +443,7 @@ export class Postgres {
     return confirmed.length >= Math.min(...rules.map((rule) => rule?.number ?? 0));
   }
 
-  /** SIGHUP: the files in the data directory are read again. */
+  /** Simulates SIGHUP, which reloads the configuration files. */
   reload(): void {
     const run = this.#run;
     if (run === null || this.data === null) return;
@@ -455,7 +462,7 @@ export class Postgres {
 
   // ── streaming ────────────────────────────────────────────────────────────────────────────
 
-  /** Why this server cannot stream from here; null when it can. */
+  /** Returns why `downstream` cannot stream from this server, or null if it can. */
   refusal(downstream: Postgres): string | null {
     const run = this.#run;
     if (run === null || run.isOrphaned || run.phase !== 'running') return 'Connection refused';
@@ -472,7 +479,7 @@ export class Postgres {
     if (this.#run?.senders.get(sender.name) === sender) this.#run.senders.delete(sender.name);
   }
 
-  /** WAL that a standby has received, on its disk. */
+  /** Flushes received WAL to the standby's disk. */
   receive(to: Position): void {
     const run = this.#run;
     if (run === null || this.data === null) return;
@@ -480,7 +487,7 @@ export class Postgres {
       this.#world.happen({ kind: 'corrupted', server: this.server, had: this.data.end, got: to });
     }
     this.data.end = to;
-    // Standbys of this standby.
+    // Forward the WAL to cascading standbys.
     this.#pump(run);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Swarm's Raft store: records with compare-and-set, one order for all. A call counts at one moment,
- * at the leader, or not at all; whether its answer arrives is another matter.
+ * Models Swarm's Raft store as linearizable compare-and-set records. A call takes effect atomically
+ * on the leader or not at all, and its response may be lost.
  */
 import { OperatingError } from '../../../src/core/errors';
 import { type StoredRecord } from '../../../src/core/ports';
@@ -23,10 +23,10 @@ export interface RaftOptions {
   readonly onChange: (name: string) => void;
 }
 
-/** Swarm elects much later than Raft could: 10 to 20 s were seen, and less on a good day. */
+/** Swarm elections are slow: they were observed to take 10 to 20 s, and sometimes less. */
 const ELECTION_MS = { min: 2_000, max: 15_000 };
 const COMMIT_MS = { min: 0.5, max: 2 };
-/** Docker gives a call up when no leader takes it. */
+/** Docker times out a call that no leader accepts. */
 const GIVEN_UP_MS = { min: 500, max: 15_000 };
 
 export class Raft {
@@ -35,7 +35,7 @@ export class Raft {
   #index = 0;
   #leader: string | null;
   #isElecting = false;
-  /** Share of calls whose answer is lost after they have counted. */
+  /** The fraction of calls that take effect but whose response is lost. */
   answerLoss = 0;
 
   constructor(options: RaftOptions) {
@@ -47,7 +47,7 @@ export class Raft {
     return this.#leader;
   }
 
-  /** The present truth, for the world and its judges. */
+  /** Reads the current value directly, for the simulation and its checkers. */
   peek(name: string): unknown {
     return this.#records.get(name)?.value ?? null;
   }
@@ -61,7 +61,7 @@ export class Raft {
   }
 
   create<T>(name: string, value: T): StoredRecord<T> {
-    if (this.#records.has(name)) throw stale(`${name} exists already`);
+    if (this.#records.has(name)) throw stale(`${name} already exists`);
     return this.#write(name, value);
   }
 
@@ -75,7 +75,7 @@ export class Raft {
     this.#options.onChange(name);
   }
 
-  /** `act` in the name of a process: it counts when a leader with a majority takes it. */
+  /** Runs `act` on behalf of a process, provided that it can reach a leader with a quorum. */
   call<T>(caller: SimProcess, act: () => T): Promise<T> {
     const { scheduler, network, random } = this.#options;
     return new Promise((resolve, reject) => {
@@ -108,7 +108,7 @@ export class Raft {
     return node === leader || this.#options.network.isOpenBothWays('raft', node, leader);
   }
 
-  /** To be called when a node or a link has changed. */
+  /** Must be called whenever a node or network link changes state. */
   reconsider(): void {
     const { scheduler, random, managers } = this.#options;
     const isFine = this.#leader !== null && this.#hasMajority(this.#leader);
@@ -118,7 +118,7 @@ export class Raft {
       this.#isElecting = false;
       if (this.#leader !== null && this.#hasMajority(this.#leader)) return;
       const able = managers.filter(({ name }) => this.#hasMajority(name));
-      // Without a majority it is looked at again when something changes.
+      // Without a quorum, the election is retried after the next change.
       this.#leader = able.length === 0 ? null : random.pick(able).name;
     });
   }

@@ -1,12 +1,15 @@
-/** Streaming replication: a receiver on the standby, a sender for it on the upstream. */
+/**
+ * Models streaming replication, with a WAL receiver on the standby and a WAL sender on its
+ * upstream.
+ */
 import { sourceOf } from '../../../src/core/postgres/settings';
 import { type SimProcess } from '../kernel/process';
 import { type Postgres, type PostgresWorld } from './postgres';
 import { contains, type Position } from './wal';
 
-/** `wal_retrieve_retry_interval`. */
+/** Corresponds to `wal_retrieve_retry_interval`. */
 const RETRY_MS = 150;
-/** Looks for a connection that has died in silence; `wal_receiver_timeout`. */
+/** The interval for detecting dead connections, which models `wal_receiver_timeout`. */
 const WATCH_MS = 1_000;
 const TIMEOUT_MS = 5_000;
 
@@ -16,9 +19,9 @@ export class Receiver {
   readonly #world: PostgresWorld;
   #sender: Sender | null = null;
   #isOn = false;
-  /** PostgreSQL's words since the last success. */
+  /** The last connection error; null after a successful connection. */
   failure: string | null = null;
-  /** The furthest end of the upstream's WAL that it has heard of. */
+  /** The highest end-of-WAL position that the upstream has announced. */
   upstreamEnd: Position | null = null;
 
   constructor(own: Postgres, process: SimProcess, world: PostgresWorld) {
@@ -41,14 +44,14 @@ export class Receiver {
     this.#sender?.close();
   }
 
-  /** The upstream may be another one. */
+  /** Disconnects if the configured upstream has changed. */
   follow(): void {
     if (this.#sender !== null && this.#sender.upstream.server !== this.#host) {
       this.#sender.close();
     }
   }
 
-  /** The connection has ended. */
+  /** Handles a closed connection and schedules a retry. */
   lost(sender: Sender): void {
     if (this.#sender !== sender) return;
     this.#sender = null;
@@ -56,7 +59,7 @@ export class Receiver {
     this.#later();
   }
 
-  /** Of the server that it is told to stream from. */
+  /** The host name of the configured upstream. */
   get #host(): string | null {
     const upstream = this.#own.data?.upstream ?? null;
     return upstream === null ? null : sourceOf(upstream).host;
@@ -112,7 +115,7 @@ export class Sender {
   readonly upstream: Postgres;
   /** The standby's name. */
   readonly name: string;
-  /** What the upstream knows to be on the standby's disk. */
+  /** The flush position that the standby has confirmed. */
   flushed: Position;
   sent: Position;
   readonly #downstream: Postgres;
@@ -143,7 +146,7 @@ export class Sender {
     this.#receiver.lost(this);
   }
 
-  /** Sends what there is, unless something is on its way already. */
+  /** Sends pending WAL, unless a message is already in flight. */
   pump(): void {
     const target = this.upstream.end;
     if (!this.#isOpen || this.#isInFlight || contains(this.sent, target)) return;

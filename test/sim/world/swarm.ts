@@ -1,4 +1,4 @@
-/** Docker Swarm as the operator sees it: nodes, services, and the tasks that they have become. */
+/** Models the nodes, services and tasks that the operator sees in Docker Swarm. */
 import { type NodeSeen, type SwarmSeen, type TaskSeen } from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
 import { isEnd } from '../../../src/core/swarm/tasks';
@@ -13,7 +13,7 @@ interface Service {
 
 type Changed = Parameters<Swarm['watch']>[0];
 
-/** What Swarm knows, in Raft like everything else. */
+/** Holds Swarm's state, which operators access through Raft. */
 export class SimSwarm {
   readonly nodes: NodeSeen[] = [];
   readonly #services = new Map<string, Service>();
@@ -29,7 +29,7 @@ export class SimSwarm {
     this.#onService = onService;
   }
 
-  /** The way of one operator to it. */
+  /** Returns the Swarm adapter for one operator process. */
   portOf(process: SimProcess): Swarm {
     return {
       observe: (cluster) =>
@@ -67,7 +67,7 @@ export class SimSwarm {
     return this.#tasks.get(id) ?? null;
   }
 
-  /** Docker tells whoever listens to its own node. */
+  /** Delivers a Docker event to the watchers whose nodes can reach the Raft leader. */
   announce(type: string, name: string): void {
     for (const watcher of this.#watchers) {
       const { process, changed } = watcher;
@@ -127,7 +127,7 @@ export class SimSwarm {
         this.#networks.delete(step.name);
         return;
       case 'remove-volumes':
-        throw new Error('no simulated cluster is deleted');
+        throw new Error('cluster deletion is not simulated');
     }
   }
 }

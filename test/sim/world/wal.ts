@@ -1,11 +1,11 @@
-/** Write-ahead logs as a tree: every promotion begins a branch where the WAL before it ended. */
+/** Models WAL as a tree in which every promotion starts a new branch. */
 import { type Lineage } from '../../../src/core/replication/timelines';
 import { type Lsn } from '../../../src/core/postgres/lsn';
 
 export interface Branch {
   readonly systemIdentifier: string;
   readonly timeline: number;
-  /** Where it left its parent; null for the first timeline. */
+  /** The position at which the branch forked from its parent; null for the first timeline. */
   readonly fork: Position | null;
 }
 
@@ -16,7 +16,7 @@ export interface Position {
 
 /** Where the WAL of a new database cluster begins. */
 export const FIRST_LSN = 0x3000000;
-/** Length of every record: a commit, a checkpoint, the end of recovery. */
+/** All simulated WAL records have this size. */
 export const RECORD_BYTES = 0x80;
 
 /** Whether everything up to `part` is in the WAL that ends at `whole`. */
@@ -30,7 +30,7 @@ export function contains(whole: Position, part: Position): boolean {
   return part.lsn <= lsn;
 }
 
-/** Where two logs part. */
+/** Returns the position at which two WAL histories diverge. */
 export function commonAncestor(a: Position, b: Position): Position {
   for (let at: Position | null = a; at !== null; at = at.branch.fork) {
     for (let other: Position | null = b; other !== null; other = other.branch.fork) {
@@ -42,7 +42,7 @@ export function commonAncestor(a: Position, b: Position): Position {
   throw new Error('the two logs have nothing in common');
 }
 
-/** What a promotion at this position begins. */
+/** Creates the branch for a promotion at this position. */
 export function branchAt(fork: Position): Branch {
   const { systemIdentifier, timeline } = fork.branch;
   return { systemIdentifier, timeline: timeline + 1, fork };
@@ -55,11 +55,11 @@ export const after = ({ branch, lsn }: Position, records = 1): Position => ({
 
 export const lsnText = (lsn: number): Lsn => `0/${Math.floor(lsn).toString(16).toUpperCase()}`;
 
-/** For people. */
+/** Formats a position for messages. */
 export const positionText = ({ branch, lsn }: Position): string =>
   `${lsnText(lsn)} on timeline ${String(branch.timeline)}`;
 
-/** What a server itself knows of its WAL: numbers of timelines, and where each one ended. */
+/** Returns the timeline history as a server knows it: timeline IDs and switch points. */
 export function lineageOf({ branch }: Position): Lineage {
   const history = [];
   for (let at = branch.fork; at !== null; at = at.branch.fork) {
@@ -68,7 +68,10 @@ export function lineageOf({ branch }: Position): Lineage {
   return { timeline: branch.timeline, history };
 }
 
-/** Why PostgreSQL refuses to stream `to` from `from`, by those numbers alone; null when it does not. */
+/**
+ * Returns PostgreSQL's error if `to` cannot stream from `from`, based only on timeline IDs and
+ * LSNs.
+ */
 export function streamRefusal(from: Position, to: Position): string | null {
   const { timeline } = to.branch;
   let { branch, lsn } = from;

@@ -1,4 +1,4 @@
-/** Everything that there is: three machines, the network between them, and what runs on them. */
+/** The simulated environment: three machines, their network and their processes. */
 import { type Log } from '../../../src/adapters/log';
 import { OPERATOR_PORT, specRecordName, stateRecordName } from '../../../src/core/names';
 import { type Spec, type SpecRecord } from '../../../src/core/spec/spec';
@@ -88,11 +88,11 @@ export class World {
 
   node(name: string): SimNode {
     const node = this.nodes.find((each) => each.name === name);
-    if (node === undefined) throw new Error(`there is no ${name}`);
+    if (node === undefined) throw new Error(`node ${name} does not exist`);
     return node;
   }
 
-  /** null where no container has ever run. */
+  /** Returns null if the server has never been scheduled. */
   postgresOf(server: string): Postgres | null {
     return this.nodes.find(({ postgres }) => postgres?.server === server)?.postgres ?? null;
   }
@@ -103,11 +103,11 @@ export class World {
 
   get spec(): Spec {
     const record = this.raft.peek(specRecordName(this.cluster)) as SpecRecord | null;
-    if (record === null) throw new Error('the spec is gone');
+    if (record === null) throw new Error('the spec record does not exist');
     return record.spec;
   }
 
-  /** The truth about every server that has ever run. */
+  /** Returns the true state of every server that has been scheduled. */
   servers(): readonly ServerTruth[] {
     return this.nodes.flatMap(({ postgres }) => {
       if (postgres === null) return [];
@@ -146,7 +146,7 @@ export class World {
 
   // ── changing ─────────────────────────────────────────────────────────────────────────────
 
-  /** A person applies another spec. */
+  /** Simulates a user applying a changed spec. */
   changeSpec(change: (spec: Spec) => Spec): void {
     const record = this.raft.read<SpecRecord>(specRecordName(this.cluster));
     if (record === null) return;
@@ -154,7 +154,7 @@ export class World {
     this.raft.update(record, recordOf(onSharedStorage(change(spec)), generation + 1));
   }
 
-  /** What a person changes in the state by a verb, as the leader would write it. */
+  /** Simulates a CLI command that updates the state record. */
   changeState(change: (state: ClusterState) => ClusterState): void {
     const record = this.raft.read<ClusterState>(stateRecordName(this.cluster));
     if (record !== null) this.raft.update(record, change(record.value));
@@ -237,7 +237,7 @@ export class World {
   }
 }
 
-/** There nobody can ask for what standbys with a copy of their own do. */
+/** Removes the replication settings that are invalid on shared storage. */
 export const onSharedStorage = (spec: Spec): Spec =>
   spec.sharedStorage === undefined
     ? spec
@@ -249,7 +249,7 @@ export const onSharedStorage = (spec: Spec): Spec =>
 
 const operatorAddress = (index: number): string => `10.9.0.${String(index + 1)}`;
 
-/** Server `pg1` is tied to node `n1`. */
+/** Server `pg1` is pinned to node `n1`, and so on. */
 const nodeOf = (server: string): string => `n${server.slice(-1)}`;
 
 const recordOf = (spec: Spec, generation: number): SpecRecord => ({
