@@ -1,8 +1,9 @@
 /**
- * `npm run replay -- FILE`: decides again what the operator of a report has decided, and says where this
- * version would do something else. FILE is a report, or its `recordings.jsonl`.
+ * `npm run replay -- FILE` replays an operator's recorded decisions and prints those that this
+ * version makes differently. FILE is a support report or its `recordings.jsonl`.
  */
-import { isSame, replay, type Replayed } from '../../src/core/memory/recording';
+import { replay, type Replayed } from '../../src/core/memory/recording';
+import { isEquivalent } from './compare';
 import { readRecordings } from './read';
 
 const described = ({ rule, because, steps }: Omit<Replayed, 'noted'>): string =>
@@ -20,11 +21,11 @@ function main([file]: readonly string[]): number {
     const text = described(each.noted);
     if (text !== last) console.log(`${each.noted.given.now}  ${text}`);
     last = text;
-    if (isSame(each)) continue;
+    if (isEquivalent(each)) continue;
     different += 1;
     console.log(`${' '.repeat(26)}now ${described(each)}`);
   }
-  console.log(`${count} decisions, ${different} of them different now`);
+  console.log(`${count} decisions replayed, ${different} differ from the recording`);
   return different === 0 ? 0 : 1;
 }
 

@@ -1,11 +1,11 @@
-/** Recordings of operators: of a report, or taken out of one. */
+/** Reads operator recordings from a support report or from a file extracted from one. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { type Recording } from '../../src/core/memory/recording';
 
 const FILE = 'recordings.jsonl';
-/** They are megabytes. */
+/** Recordings exceed the default output buffer of a child process. */
 const BYTES_MAX = 1024 * 1024 * 1024;
 
 export function readRecordings(file: string): readonly Recording[] {

@@ -1,21 +1,22 @@
 /**
- * What operators have seen and decided, as reports have it: decided again, it must be the same. One that was
- * wrong then is replaced by what is right, with its own test.
+ * Replays recordings from support reports and expects the same decisions. A recorded decision that
+ * was wrong should be corrected and covered by its own test.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { isSame, replay } from '../../src/core/memory/recording';
+import { replay } from '../../src/core/memory/recording';
+import { isEquivalent } from '../replay/compare';
 import { readRecordings } from '../replay/read';
 
 const FOLDER = join(__dirname, '../replay/recordings');
 
-describe('the recordings of operators', () => {
+describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {
     it(`lead to the same decisions: ${file}`, () => {
       const decisions = readRecordings(join(FOLDER, file)).flatMap(replay);
       expect(decisions).to.not.be.empty;
-      expect(decisions.filter((each) => !isSame(each)).slice(0, 3)).to.deep.equal([]);
+      expect(decisions.filter((each) => !isEquivalent(each)).slice(0, 3)).to.deep.equal([]);
     });
   }
 });
