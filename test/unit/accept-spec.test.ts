@@ -24,7 +24,7 @@ describe('accepting a spec', () => {
   const record = async (): Promise<SpecRecord> =>
     (await store.read<SpecRecord>(specRecordName('orders')))!.value;
 
-  it('numbers what is new, and only that', async () => {
+  it('increments the generation only when the spec changes', async () => {
     expect(await acceptSpec(store, offer())).to.deep.equal({ outcome: 'created', generation: 1 });
     expect(await acceptSpec(store, offer())).to.deep.equal({ outcome: 'unchanged', generation: 1 });
     const moved = await acceptSpec(store, offer({ primary: 'pg2' }));
@@ -32,7 +32,7 @@ describe('accepting a spec', () => {
     expect((await record()).spec.primary).to.equal('pg2');
   });
 
-  it('remembers which contents of a watched file were applied', async () => {
+  it('records the digests of applied files', async () => {
     await acceptSpec(store, offer({}, 'one'));
     await acceptSpec(store, offer({ primary: 'pg2' }, 'two'));
     await acceptSpec(store, offer({ primary: 'pg2' }, 'three'));
@@ -40,7 +40,7 @@ describe('accepting a spec', () => {
     expect((await record()).appliedDigests).to.deep.equal(['one', 'two', 'three']);
   });
 
-  it('is refused while the cluster is being deleted', async () => {
+  it('fails while the cluster is being deleted', async () => {
     await acceptSpec(store, offer());
     const present = (await store.read<SpecRecord>(specRecordName('orders')))!;
     await store.update(present, { ...present.value, deletion: { removeVolumes: false } });
@@ -50,7 +50,7 @@ describe('accepting a spec', () => {
     expect(error).to.be.instanceOf(OperatingError).with.property('code', 'BeingDeleted');
   });
 
-  it('goes on when somebody else writes at the same time', async () => {
+  it('retries after a concurrent write', async () => {
     await acceptSpec(store, offer());
     const outcomes = await Promise.all([
       acceptSpec(store, offer({ primary: 'pg2' })),
@@ -59,7 +59,7 @@ describe('accepting a spec', () => {
     expect(outcomes.map(({ generation }) => generation).toSorted()).to.deep.equal([2, 3]);
   });
 
-  it('shows the other clusters for the checks between them', async () => {
+  it('lists the other clusters for cross-cluster validation', async () => {
     await acceptSpec(store, offer());
     expect(await otherClusters(store)).to.have.length(1);
     expect((await otherClusters(store))[0]).to.include({
@@ -68,7 +68,7 @@ describe('accepting a spec', () => {
     });
   });
 
-  it('says which PostgreSQL their data is of, once there is data', async () => {
+  it('includes their PostgreSQL version once they are initialized', async () => {
     await acceptSpec(store, offer());
     expect((await otherClusters(store))[0]).not.to.have.property('dataVersion');
     const state = { ...initialState('orders', 'u1', 1), systemIdentifier: '7' };

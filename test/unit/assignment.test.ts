@@ -14,32 +14,32 @@ describe('the upstream of a standby', () => {
   const pair = running();
   const known = withReport(pair, 'pg1', { address: '10.0.200.3' });
 
-  it('has no address before the primary has said it', () => {
+  it('has no address until the primary reports one', () => {
     expect(upstreamIn(pair)).to.include({ host: 'pg1' }).and.not.have.property('address');
   });
 
-  it('is where the primary says that it is', () => {
+  it('uses the address that the primary reports', () => {
     expect(upstreamIn(known)).to.include({ host: 'pg1', address: '10.0.200.3' });
   });
 
-  it('is still there when the primary has been silent for long: nothing else is known', () => {
+  it('keeps the last known address of an unresponsive primary', () => {
     expect(upstreamIn({ ...known, nowMs: known.nowMs + 60_000 })?.address).to.equal('10.0.200.3');
   });
 });
 
-describe('a primary that is taken out of the spec', () => {
+describe('a primary that is removed from the spec', () => {
   const automatic = running({ failover: { ...spec().failover, mode: 'automatic' } });
   const servers = automatic.record.spec.servers.slice(1);
   const without = withSpec(automatic, { primary: 'pg2', servers });
   const assignmentOf = (name: string) => assignmentIn(viewOf(without, without.state!), name);
 
-  it('is told to go on as before: without an answer it would have no lease', () => {
+  it('keeps its assignment so that its lease is renewed', () => {
     const told = assignmentOf('pg1')?.task;
     const before = assignmentIn(viewOf(automatic, automatic.state!), 'pg1')?.task;
     expect(told).to.deep.equal(before);
   });
 
-  it('is the only one', () => {
+  it('is the only unlisted server that receives an assignment', () => {
     expect(assignmentOf('pg9')).to.equal(null);
   });
 });
@@ -49,8 +49,12 @@ describe('an old primary', () => {
     replication: { synchronous: { number: 1, mode: 'any', durability: 'preferred' } },
   } as const;
   for (const { name, changes, kind } of [
-    { name: 'waits until its successor is there', changes: {}, kind: 'wait' },
-    { name: 'follows it at once where its commits wait', changes: synchronous, kind: 'standby' },
+    { name: 'waits until the new primary is running', changes: {}, kind: 'wait' },
+    {
+      name: 'rejoins immediately if it is needed as a synchronous standby',
+      changes: synchronous,
+      kind: 'standby',
+    },
   ] as const) {
     it(name, () => {
       const pair = running(changes);
@@ -66,7 +70,7 @@ describe('an old primary', () => {
   }
 });
 
-it('standbys get ready before writes stop, until commits are answered again', () => {
+it('standbys are notified of a switchover before writes stop', () => {
   const ready = new Set<string>();
   settle(withSpec(running({}), { primary: 'pg2' }), (situation) => {
     const { state } = situation;
@@ -95,18 +99,18 @@ describe('a new primary', () => {
     return task?.kind === 'primary' && task.isHandedOver === true;
   };
 
-  it('is told that nobody counts on its promises when the old one has stopped for it', () => {
+  it('is released from its promises once the old primary has shut down for a switchover', () => {
     expect(isHandedOver({})).to.equal(true);
   });
 
-  it('keeps them after a failover, and while it is not known that the old one has stopped', () => {
+  it('keeps its promises after a failover or an unconfirmed shutdown', () => {
     expect(isHandedOver({ kind: 'failover' })).to.equal(false);
     expect(isHandedOver({ shutdownLsn: null })).to.equal(false);
   });
 });
 
-describe('the segment in use', () => {
-  it('is left open unless a server is fed from the archives alone', () => {
+describe('the open segment', () => {
+  it('is not switched unless a standby replicates only from the archive', () => {
     const pair = running();
     const isLeftOpen = (situation: Situation): boolean | undefined =>
       assignmentIn(viewOf(situation, situation.state!), 'pg1')?.settings.leavesSegmentsOpen;

@@ -1,4 +1,4 @@
-/** When schedules are due, by the clocks of their zones, and what the operator makes of it. */
+/** Tests schedule evaluation across time zones, and the rules that request scheduled backups. */
 import { expect } from 'chai';
 import {
   COUNT_MAX,
@@ -41,44 +41,50 @@ describe('a schedule', () => {
       ['2026-11-21T02:00', '2026-11-22T02:00'],
     ],
     [
-      'not at the very moment again',
+      'strictly after the given time',
       '0 2 * * *',
       'UTC',
       '2026-11-21T02:00:00Z',
       ['2026-11-22T02:00'],
     ],
-    ['by the clock of its zone', '0 2 * * *', BERLIN, '2026-11-21T00:30:00Z', ['2026-11-21T01:00']],
+    ['in its own time zone', '0 2 * * *', BERLIN, '2026-11-21T00:30:00Z', ['2026-11-21T01:00']],
     [
-      'east of a date line',
+      'in a time zone that is a day ahead of UTC',
       '0 0 * * 1',
       'Pacific/Auckland',
       '2026-11-21T00:00:00Z',
       ['2026-11-22T11:00'],
     ],
     [
-      'at a time that summer time leaves out: right after the change',
+      'immediately after a DST change that skips its time',
       '30 2 * * *',
       BERLIN,
       '2026-03-28T12:00:00Z',
       ['2026-03-29T01:00', '2026-03-30T00:30'],
     ],
     [
-      'at a time that is there twice: once',
+      'only once when a DST change repeats its time',
       '30 2 * * *',
       BERLIN,
       '2026-10-24T12:00:00Z',
       ['2026-10-25T00:30', '2026-10-26T01:30'],
     ],
     [
-      'every hour, through the change',
+      'every hour across a DST change',
       '0 * * * *',
       BERLIN,
       '2026-03-29T00:00:00Z',
       ['2026-03-29T01:00', '2026-03-29T02:00'],
     ],
-    ['on the last of a month', '0 3 L * *', 'UTC', '2027-02-01T00:00:00Z', ['2027-02-28T03:00']],
+    [
+      'on the last day of the month',
+      '0 3 L * *',
+      'UTC',
+      '2027-02-01T00:00:00Z',
+      ['2027-02-28T03:00'],
+    ],
     ['on a leap day', '0 0 29 2 *', 'UTC', '2026-03-01T00:00:00Z', ['2028-02-29T00:00']],
-    ['by a name', '@weekly', 'UTC', '2026-11-21T00:00:00Z', ['2026-11-22T00:00']],
+    ['according to a macro', '@weekly', 'UTC', '2026-11-21T00:00:00Z', ['2026-11-22T00:00']],
   ];
   for (const [name, schedule, timeZone, after, expected] of moments) {
     it(`is due ${name}`, () => {
@@ -103,23 +109,23 @@ describe('a schedule', () => {
       expect(dueBy(nightly, first, now)).to.deep.equal(due && { at: due[0], count: due[1] }));
   }
 
-  it('counts no longer than anybody would', () => {
+  it('caps the number of missed runs', () => {
     const due = dueBy({ schedule: '* * * * *', timeZone: 'UTC' }, first, '2036-11-21T02:00:00Z');
     expect(due?.count).to.equal(COUNT_MAX);
   });
 
   const wrong: readonly (readonly [schedule: string, because: RegExp])[] = [
-    ['0 0 2 * * *', /6 fields instead of 5/],
-    ['0 2 * *', /4 fields instead of 5/],
-    ['every night', /2 fields/],
+    ['0 0 2 * * *', /expected 5 fields .* found 6/],
+    ['0 2 * *', /expected 5 fields .* found 4/],
+    ['every night', /expected 5 fields .* found 2/],
     ['0 25 * * *', /hour: 25/],
     ['*/0 * * * *', /stepping/],
-    ['0 0 30 2 *', /never due/],
+    ['0 0 30 2 *', /never matches a date/],
     ['@reboot', /not supported/],
     ['@nightly', /./],
   ];
   for (const [schedule, because] of wrong) {
-    it(`is not "${schedule}"`, () => expect(whyNoSchedule(schedule)).to.match(because));
+    it(`rejects "${schedule}"`, () => expect(whyNoSchedule(schedule)).to.match(because));
   }
 
   it('may be written with names, lists, ranges and steps', () => {
@@ -128,13 +134,13 @@ describe('a schedule', () => {
     }
   });
 
-  it('knows time zones', () => {
+  it('validates time zones', () => {
     expect(['UTC', BERLIN, 'America/St_Johns'].every(isTimeZone)).to.equal(true);
     expect(['Europe/Bern', 'MESZ', ''].some(isTimeZone)).to.equal(false);
   });
 });
 
-describe('backups by schedule', () => {
+describe('scheduled backups', () => {
   const NIGHTLY: ScheduleSpec = {
     name: 'nightly',
     schedule: '0 2 * * *',
@@ -161,12 +167,12 @@ describe('backups by schedule', () => {
 
   const followed = afterRecord(at(following(NIGHTLY), '2026-11-20T12:00:00.000Z'));
 
-  it('are followed from the moment at which they were declared', () => {
+  it('are scheduled from the time of their declaration', () => {
     expect(stateOf(followed).schedules['nightly']?.nextDueAt).to.equal('2026-11-21T02:00:00.000Z');
     expect(decide(at(followed, '2026-11-21T01:59:59.999Z')).rule).to.equal('steady');
   });
 
-  it('are asked for when they are due, once', () => {
+  it('are requested once when due', () => {
     const due = afterRecord(at(followed, '2026-11-21T02:00:00.500Z'));
     expect(stateOf(due).backup?.request).to.deep.equal({
       method: 'base',
@@ -177,7 +183,7 @@ describe('backups by schedule', () => {
       by: 'schedule nightly',
       at: '2026-11-21T02:00:00.500Z',
     });
-    expect(lastEvent(due)).to.contain('it was due at 2026-11-21T02:00:00.000Z');
+    expect(lastEvent(due)).to.contain('due at 2026-11-21T02:00:00.000Z');
     expect(decide(ended(due)).rule).to.equal('steady');
     const status = statusOf(viewOf(due, stateOf(due)), decide(due));
     expect(status.schedules).to.deep.equal([
@@ -193,11 +199,11 @@ describe('backups by schedule', () => {
     ]);
   });
 
-  it('are made up for once after an outage, however long, and the record says so', () => {
+  it('run once after an outage and record the missed runs', () => {
     const back = afterRecord(at(followed, '2026-11-25T09:00:00.000Z'));
     expect(by(back)).to.equal('schedule nightly');
     expect(lastEvent(back)).to.contain(
-      'it was due at 2026-11-25T02:00:00.000Z, and 4 times since 2026-11-21T02:00:00.000Z',
+      'due at 2026-11-25T02:00:00.000Z, with 4 missed runs since 2026-11-21T02:00:00.000Z',
     );
     expect(decide(ended(back)).rule).to.equal('steady');
     expect(stateOf(back).schedules['nightly']?.nextDueAt).to.equal('2026-11-26T02:00:00.000Z');
@@ -210,7 +216,7 @@ describe('backups by schedule', () => {
     expect(decide(withState(paused, { paused: null })).rule).to.equal('schedule-due');
   });
 
-  it('wait for a backup that is under way, and come one after the other in the order of the spec', () => {
+  it('wait for a running backup and then run in spec order', () => {
     const both = afterRecord(at(following(DUMP, NIGHTLY), '2026-11-20T12:00:00.000Z'));
     const request: BackupTask['request'] = {
       method: 'base',
@@ -232,7 +238,7 @@ describe('backups by schedule', () => {
     expect(decide(ended(two)).rule).to.equal('steady');
   });
 
-  it('keep no other one waiting when their server is down', () => {
+  it('do not block other schedules when their server is down', () => {
     const there: ScheduleSpec = { ...NIGHTLY, name: 'there', server: 'pg2' };
     const both = afterRecord(at(following(there, DUMP), '2026-11-20T12:00:00.000Z'));
     const down = withReport(at(both, '2026-11-21T02:00:00.000Z'), 'pg2', {
@@ -242,38 +248,42 @@ describe('backups by schedule', () => {
     expect(by(one)).to.equal('schedule dump');
     const waiting = decide(ended(one)).findings.find(({ rule }) => rule === 'schedule-waits');
     expect(waiting?.because).to.equal(
-      'schedule there is due since 2026-11-21T02:00:00.000Z and waits for pg2',
+      'schedule there has been due since 2026-11-21T02:00:00.000Z and is waiting for pg2',
     );
   });
 
-  // A server that is restarted in the midst of a backup begins it anew.
-  it('wait for the end of restarts, as backups do that somebody has asked for', () => {
+  // A restart during a backup would force the backup to start over.
+  it('wait for a rolling restart, as do manual backups', () => {
     const restart = { id: 'r', servers: ['pg2', 'pg1'] };
     const due = withState(at(followed, '2026-11-21T02:00:00.500Z'), { restart });
     const because = (situation: Situation, rule: string): string | undefined =>
       decide(situation).findings.find((each) => each.rule === rule)?.because;
     expect(decide(due).steps).to.deep.equal([]);
     expect(because(due, 'schedule-waits')).to.match(
-      /waits for the end of the restarts \(pg2, pg1\)$/,
+      /is waiting for the restart of pg2, pg1 to finish$/,
     );
     const asked = afterRecord(withState(due, { restart: null }));
     const waiting = withState(asked, { restart });
     expect(decide(waiting).steps).to.deep.equal([]);
     expect(because(waiting, 'backup-waits')).to.equal(
-      'a backup waits for the end of the restarts (pg2, pg1)',
+      'a backup is waiting for the restart of pg2, pg1 to finish',
     );
     expect(decide(asked).rule).to.equal('backup-begin');
   });
 
   const changes: readonly (readonly [string, readonly ScheduleSpec[], Record<string, string>])[] = [
-    ['another time', [{ ...NIGHTLY, schedule: '0 5 * * *' }], { nightly: '2026-11-22T05:00' }],
-    ['another time zone', [{ ...NIGHTLY, timeZone: BERLIN }], { nightly: '2026-11-22T01:00' }],
-    ['one more', [NIGHTLY, DUMP], { nightly: '2026-11-21T02:00', dump: '2026-11-22T02:00' }],
+    ['different time', [{ ...NIGHTLY, schedule: '0 5 * * *' }], { nightly: '2026-11-22T05:00' }],
+    ['different time zone', [{ ...NIGHTLY, timeZone: BERLIN }], { nightly: '2026-11-22T01:00' }],
+    [
+      'additional schedule',
+      [NIGHTLY, DUMP],
+      { nightly: '2026-11-21T02:00', dump: '2026-11-22T02:00' },
+    ],
     ['suspended', [{ ...NIGHTLY, suspend: true }], {}],
     ['gone', [], {}],
   ];
   for (const [name, schedules, expected] of changes) {
-    it(`do not make up for what was due before the schedule changed: ${name}`, () => {
+    it(`skip runs that were due before the schedule changed: ${name}`, () => {
       const changed = withSpec(at(followed, '2026-11-21T12:00:00.000Z'), {
         backup: { retention: { keep: null, maxAgeMs: null }, schedules },
       });

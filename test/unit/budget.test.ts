@@ -4,14 +4,14 @@ import { describeSpace, limitsOf, spaceOf, type SpaceStage } from '../../src/cor
 const MB = 1024 ** 2;
 const GB = 1024 ** 3;
 
-describe('the budget of a volume', () => {
-  describe('begins its stages, by the size of the volume,', () => {
+describe('disk space classification', () => {
+  describe('thresholds', () => {
     for (const [sizeBytes, full, short, tight] of [
       [500 * MB, 64 * MB, 96 * MB, 128 * MB],
       [20 * GB, 0.4 * GB, 1 * GB, 2 * GB],
       [2000 * GB, 1 * GB, 5 * GB, 10 * GB],
     ] as const) {
-      it(`${sizeBytes / GB} GB, where it should`, () => {
+      it(`scale to a ${sizeBytes / GB} GB volume`, () => {
         const limits = limitsOf(sizeBytes);
         expect(limits.full).to.be.closeTo(full, 1);
         expect(limits.short).to.be.closeTo(short, 1);
@@ -20,7 +20,7 @@ describe('the budget of a volume', () => {
     }
   });
 
-  // A volume of 500 MB: stages begin at 64, 96 and 128 MB.
+  // The thresholds of a 500 MB volume are 64, 96 and 128 MB.
   for (const [freeMb, rate, before, stage] of [
     [400, null, 'ample', 'ample'],
     [128, 0, 'ample', 'ample'],
@@ -28,7 +28,7 @@ describe('the budget of a volume', () => {
     [95, null, 'ample', 'short'],
     [63, null, 'ample', 'full'],
     [0, null, 'ample', 'full'],
-    // Only with clearly more room a stage is over; then those below it are looked at.
+    // A stage ends only well above its threshold. The less severe stages are then evaluated.
     [95, null, 'full', 'full'],
     [97, null, 'full', 'short'],
     [143, null, 'short', 'short'],
@@ -36,14 +36,14 @@ describe('the budget of a volume', () => {
     [191, null, 'tight', 'tight'],
     [193, null, 'tight', 'ample'],
     [193, null, 'full', 'ample'],
-    // What was worse before counts for what is less bad, too.
+    // Hysteresis also applies to stages that are less severe than the previous one.
     [150, null, 'full', 'tight'],
-    // Within an hour: 370 MB at 0.2 MB a second.
+    // At 0.2 MB/s, 370 MB is used up within an hour.
     [370, 0.2 * MB, 'ample', 'tight'],
     [370, 0.1 * MB, 'ample', 'ample'],
     [400, 0.1 * MB, 'tight', 'tight'],
     [400, 0.07 * MB, 'tight', 'ample'],
-    // Fast growth brings the stages forward, by five seconds of it.
+    // Five seconds of growth are subtracted from the free space.
     [100, 8 * MB, 'ample', 'full'],
     [370, 1000 * MB, 'ample', 'tight'],
     // A nearly empty volume has no forecast.
@@ -55,11 +55,11 @@ describe('the budget of a volume', () => {
     });
   }
 
-  it('is told in words', () => {
+  it('formats the free space and the forecast', () => {
     const room = { sizeBytes: 20 * GB, freeBytes: 1.25 * GB, stage: 'tight' as const };
-    expect(describeSpace({ ...room, fullInMs: null })).to.equal('1280MB of 20GB are free');
+    expect(describeSpace({ ...room, fullInMs: null })).to.equal('1280MB of 20GB free');
     expect(describeSpace({ ...room, fullInMs: 2_430_000 })).to.equal(
-      '1280MB of 20GB are free, at this rate it is full in about 41m',
+      '1280MB of 20GB free, full in about 41m at the current rate',
     );
   });
 });

@@ -1,4 +1,7 @@
-/** Goal: an image has all that the program needs, and a name that says what is in it. */
+/**
+ * Checks that a built image contains all runtime dependencies and that its name identifies its
+ * contents.
+ */
 import { expect } from 'chai';
 import { contextParts } from '../../src/adapters/package/context';
 import { PACKAGE_FOLDER } from '../../src/adapters/version';
@@ -17,24 +20,24 @@ describe('the name of a built image', () => {
     ['registry.example.com:5000/db', 15, 'pgswarm:1.2.3-pg15-db'],
     ['postgres:17@sha256:0123', 17, 'pgswarm:1.2.3-pg17-postgres'],
   ] as const) {
-    it(`says what it was made from: ${from}`, () => {
+    it(`identifies the base image ${from}`, () => {
       expect(builtImage('1.2.3', postgres, nameOfBase(from, postgres))).to.equal(name);
     });
   }
 
-  it('says which PostgreSQL is in it', () => {
+  it('includes the PostgreSQL version', () => {
     expect(builtImage('1.2.3')).to.equal('pgswarm:1.2.3-pg17');
     expect(builtImage('1.2.3', 16)).to.equal('pgswarm:1.2.3-pg16');
   });
 });
 
-describe('the PostgreSQL of another image', () => {
+describe('the PostgreSQL version of a base image', () => {
   for (const [who, environment, version] of [
-    ['the official one', ['GOSU_VERSION=1.19', 'PG_MAJOR=17', 'PG_VERSION=17.12-1'], 17],
-    ['one that has it in PATH alone', ['PATH=/usr/lib/postgresql/16/bin:/usr/bin'], 16],
-    ['one without PostgreSQL', ['PATH=/usr/bin', 'NOT_PG_MAJOR=17'], null],
+    ['official image', ['GOSU_VERSION=1.19', 'PG_MAJOR=17', 'PG_VERSION=17.12-1'], 17],
+    ['version only in PATH', ['PATH=/usr/lib/postgresql/16/bin:/usr/bin'], 16],
+    ['no PostgreSQL', ['PATH=/usr/bin', 'NOT_PG_MAJOR=17'], null],
   ] as const) {
-    it(`is known from its variables: ${who}`, () => {
+    it(`is detected from the environment: ${who}`, () => {
       expect(postgresIn(environment)).to.equal(version);
     });
   }
@@ -61,7 +64,7 @@ describe('the Dockerfile', () => {
         .split('\n')
         .filter((line) => line !== '');
 
-      it('copies nothing that it is not given', () => {
+      it('copies only files from the build context', () => {
         const copied = instructions
           .filter((line) => line.startsWith('COPY') && !line.includes('--from='))
           .map((line) => line.split(' ')[1]!);
@@ -76,18 +79,18 @@ describe('the Dockerfile', () => {
         ]);
       });
 
-      it('is understood by the builder that every Docker has', () => {
+      it('does not require BuildKit', () => {
         const known = /^(ARG|FROM|ENV|RUN|COPY|USER|WORKDIR|ENTRYPOINT|STOPSIGNAL|HEALTHCHECK) /;
         expect(instructions.filter((line) => !known.test(line))).to.deep.equal([]);
         expect(text).not.to.match(/--mount|--chmod|--link|<<|^# syntax/m);
       });
 
-      it('is given what it asks for', () => {
+      it('receives all required build arguments', () => {
         const asked = [...text.matchAll(/^ARG (\w+)$/gm)].map((match) => match[1]!);
         expect(Object.keys(buildArguments(recipe))).to.include.members(asked);
       });
 
-      it('ends as the user of the volumes, with the entrypoint that takes their lock', () => {
+      it('runs as the volume owner with the locking entrypoint', () => {
         expect(text).to.match(/\b999\b/);
         expect(instructions.filter((line) => line.startsWith('USER')).at(-1)).to.equal(
           'USER postgres',
@@ -97,14 +100,14 @@ describe('the Dockerfile', () => {
     });
   }
 
-  it('takes Node from where it is new enough, only for images of others', () => {
+  it('copies Node.js from a separate stage only for custom base images', () => {
     expect(textOf(recipes[0]!)).to.include(' nodejs ').and.not.to.include('AS node');
     expect(textOf(recipes[1]!)).to.include('COPY --from=node /usr/local/bin/node');
   });
 });
 
-describe('the packages of the program', () => {
-  /** By `folder: needs`; a package in a folder is found from there and from below. */
+describe('runtime dependencies', () => {
+  /** `installed` maps each directory to its dependencies, which are resolved as in Node.js. */
   const placed = (installed: Readonly<Record<string, string>>): Record<string, string> => {
     const packageIn = (folder: string): Package => ({
       folder,
@@ -114,14 +117,14 @@ describe('the packages of the program', () => {
       for (let at = from; ; at = at.slice(0, at.lastIndexOf('/'))) {
         const folder = `${at}/node_modules/${name}`;
         if (folder in installed) return packageIn(folder);
-        if (at === '') throw new Error(`${name} is not there`);
+        if (at === '') throw new Error(`${name} is not installed`);
       }
     };
     const places = placePackages(packageIn('/lib/node_modules/pgswarm'), find);
     return Object.fromEntries(places.map(({ path, folder }) => [path, folder]));
   };
 
-  it('are found in its own folder and beside it', () => {
+  it('are found whether nested or hoisted', () => {
     const places = placed({
       '/lib/node_modules/pgswarm': 'a @s/b',
       '/lib/node_modules/pgswarm/node_modules/a': 'c',
@@ -134,12 +137,12 @@ describe('the packages of the program', () => {
       'node_modules/a': '/lib/node_modules/pgswarm/node_modules/a',
       'node_modules/@s/b': '/lib/node_modules/@s/b',
       'node_modules/c': '/lib/node_modules/c',
-      // Beside the program another version of it is installed, for c.
+      // Package c resolves to a different, hoisted version of a.
       'node_modules/c/node_modules/a': '/lib/node_modules/a',
     });
   });
 
-  it('may need each other', () => {
+  it('may be circular', () => {
     const places = placed({
       '/lib/node_modules/pgswarm': 'a',
       '/lib/node_modules/a': 'b',
@@ -149,8 +152,8 @@ describe('the packages of the program', () => {
   });
 });
 
-describe('what Docker tells about an image', () => {
-  it('is a step, in a few words', () => {
+describe('Docker progress messages', () => {
+  it('are summarized per build step', () => {
     const stream = 'Step 3/17 : RUN export DEBIAN_FRONTEND=noninteractive  && apt-get update\n';
     expect(stepIn({ stream })).to.equal(
       'step 3 of 17: RUN export DEBIAN_FRONTEND=noninteractive && apt-get update',
@@ -158,7 +161,7 @@ describe('what Docker tells about an image', () => {
     expect(stepIn({ stream: ' ---> Using cache\n' })).to.equal(null);
   });
 
-  it('is how much of all layers has come', () => {
+  it('are totaled across layers', () => {
     const messages = [
       { id: 'a', status: 'Downloading', progressDetail: { current: 1e6, total: 40e6 } },
       { id: 'a', status: 'Downloading', progressDetail: { current: 30e6, total: 40e6 } },
@@ -170,13 +173,14 @@ describe('what Docker tells about an image', () => {
   });
 });
 
-describe('the Docker of another node', () => {
+describe('the Docker address of another node', () => {
   for (const [host, own, address] of [
     ['n2', 'unix:///var/run/docker.sock', 'ssh://n2'],
     ['n2', 'ssh://ada@n1:2222', 'ssh://ada@n2'],
     ['eve@n2', 'ssh://ada@n1', 'ssh://eve@n2'],
     ['tcp://n2:2376', 'ssh://ada@n1', 'tcp://n2:2376'],
   ] as const) {
-    it(`${host}, seen from ${own}`, () => expect(addressOfHost(host, own)).to.equal(address));
+    it(`resolves ${host} relative to ${own}`, () =>
+      expect(addressOfHost(host, own)).to.equal(address));
   }
 });

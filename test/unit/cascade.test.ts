@@ -1,4 +1,4 @@
-/** Which standby follows another one, and when it does not: from what all of them report. */
+/** Tests how the upstream of a cascading standby is chosen from the servers' reports. */
 import { expect } from 'chai';
 import { assignmentFor, positionsIn } from '../../src/core/assignment';
 import { wantedContract } from '../../src/core/failover/contract';
@@ -38,14 +38,14 @@ const withFeeds = (situation: Situation, feeds: Feeds): Situation => ({
   observation: { ...situation.observation, feeds },
 });
 
-/** Both standbys have streamed for long, and all is as it becomes then. */
+/** Returns a converged cluster in which both standbys have been streaming for a long time. */
 const settled = (changes: Partial<Spec> = {}): Situation => {
   const fresh = running({ servers: SERVERS, ...changes });
   const { situation } = settle(withFeeds(fresh, { pg2: feed(), pg3: feed() }));
   return withFeeds(situation, { pg2: feed(), pg3: feed(NOW_MS, 'pg2') });
 };
 
-/** Whatever each standby says, it follows the primary. */
+/** Changes every standby's report to show that it streams from the primary. */
 const allDirect = (situation: Situation, nowMs = NOW_MS): Situation => {
   const reports = Object.fromEntries(
     Object.entries(situation.observation.reports).map(([name, { report }]) => {
@@ -66,14 +66,14 @@ const why = (situation: Situation): string | null =>
 
 const standbyOf = (situation: Situation, name: string): StandbyReport => {
   const postgres = situation.observation.reports[name]?.report.postgres;
-  if (postgres?.state !== 'standby') throw new Error(`${name} is no standby`);
+  if (postgres?.state !== 'standby') throw new Error(`${name} is not a standby`);
   return postgres;
 };
 
 describe('a standby with an upstream', () => {
   const tree = settled();
 
-  it('follows it, with its slot there, and is compared with the primary', () => {
+  it('streams from the upstream through a slot, and checks divergence against the primary', () => {
     const { task } = assignmentFor(view(tree), serverIn(tree));
     expect(task).to.have.nested.include({
       'upstream.server': 'pg1',
@@ -84,7 +84,7 @@ describe('a standby with an upstream', () => {
     expect(upstream).to.deep.include({ slots: ['pgswarm_pg1', 'pgswarm_pg3'] });
   });
 
-  it('leaves a slot on the primary that goes on by its own word', () => {
+  it('keeps an idle slot on the primary that advances with its reported LSN', () => {
     const { task } = assignmentFor(view(tree), serverIn(tree, 'pg1'));
     expect(task).to.deep.include({ idleSlots: ['pgswarm_pg3'] });
     const ahead = { ...standbyOf(tree, 'pg3'), receivedLsn: '0/9000000' };
@@ -93,7 +93,7 @@ describe('a standby with an upstream', () => {
     });
   });
 
-  it('is left where it is by an operator that has only just begun to lead', () => {
+  it('keeps its upstream while a new leading operator waits for reports', () => {
     const reports = { pg3: tree.observation.reports['pg3']! };
     const observation = { ...tree.observation, reports, leadingSinceMs: NOW_MS, feeds: {} };
     expect(followed({ ...tree, observation })).to.equal('pg2');
@@ -102,11 +102,15 @@ describe('a standby with an upstream', () => {
 
   const stopped: PostgresReport = { state: 'stopped', control: null, standbySignal: true };
   for (const { name, situation, because } of [
-    { name: 'is silent', situation: withReport(tree, 'pg2', null), because: /does not answer/ },
+    {
+      name: 'is not reporting',
+      situation: withReport(tree, 'pg2', null),
+      because: /is not responding/,
+    },
     {
       name: 'is stopped',
       situation: withReport(tree, 'pg2', { postgres: stopped }),
-      because: /does not run as a standby/,
+      because: /is not running as a standby/,
     },
     {
       name: 'is fenced',
@@ -114,17 +118,17 @@ describe('a standby with an upstream', () => {
       because: /fence/,
     },
     {
-      name: 'has replayed what the primary never wrote',
+      name: 'has replayed WAL that the primary never wrote',
       situation: withReport(tree, 'pg2', { strayLsn: '0/3000000' }),
       because: /never wrote/,
     },
     {
-      name: 'is of an earlier version',
+      name: 'runs an earlier version',
       situation: withReport(tree, 'pg2', { protocol: PROTOCOL_OF_CASCADING - 1 }),
-      because: /earlier version/,
+      because: /earlier pgswarm version/,
     },
     {
-      name: 'is delayed now',
+      name: 'has become a delayed standby',
       situation: withSpec(tree, {
         servers: SERVERS.map((server) =>
           server.name === 'pg2'
@@ -135,12 +139,12 @@ describe('a standby with an upstream', () => {
             : server,
         ),
       }),
-      because: /delayed on purpose/,
+      because: /is a delayed standby/,
     },
     {
-      name: 'gives it nothing',
+      name: 'sends no WAL',
       situation: withFeeds(tree, { pg2: feed(), pg3: feed(NOW_MS - BROKEN_MS, 'pg2', false) }),
-      because: /nothing came from pg2/,
+      because: /no WAL was received from pg2/,
     },
   ] as const) {
     it(`follows the primary when the upstream ${name}`, () => {
@@ -149,7 +153,7 @@ describe('a standby with an upstream', () => {
     });
   }
 
-  it('follows the next one above, if there is one', () => {
+  it('falls back to the nearest usable ancestor', () => {
     const chain = [
       ...SERVERS.slice(0, 2),
       { name: 'pg4', node: { hostname: 'n3' }, port: 5433, upstream: 'pg2' },
@@ -161,7 +165,7 @@ describe('a standby with an upstream', () => {
     expect(followed(withFeeds(withReport(four, 'pg4', null), feeds))).to.equal('pg2');
   });
 
-  it('comes back when the upstream has streamed for a while, and does not mind a short break', () => {
+  it('returns once the upstream is stable, and tolerates a brief interruption', () => {
     const away = allDirect(tree);
     const young = { pg2: feed(NOW_MS - SETTLED_MS + 1), pg3: feed() };
     expect(followed(withFeeds(away, young))).to.equal('pg1');
@@ -170,31 +174,31 @@ describe('a standby with an upstream', () => {
     expect(followed(withFeeds(tree, broken))).to.equal('pg2');
   });
 
-  it('follows the primary when it is to become primary itself, and then becomes it', () => {
+  it('reconnects to the primary before it is promoted', () => {
     const { because } = statusOf(view(tree), decide(tree)).servers[2]!;
-    expect(because).to.equal('pg3 follows pg2, and goes over to pg1 first');
+    expect(because).to.equal('pg3 is streaming from pg2 and must reconnect to pg1 first');
     const wanted = withSpec(tree, { primary: 'pg3' });
     expect(followed(wanted)).to.equal('pg1');
     expect(settle(wanted).situation.state?.primary).to.equal('pg3');
   });
 
-  it('starts with the primary, which has all that it may need', () => {
+  it('uses the primary during startup', () => {
     const starting: PostgresReport = { state: 'starting', recoveryBytes: null };
     expect(followed(withReport(tree, 'pg3', { postgres: starting }))).to.equal('pg1');
   });
 
-  it('is said to follow it, and why if it does not', () => {
+  it('shows its actual upstream in the status, with the reason for a fallback', () => {
     expect(followingOf(view(tree), serverIn(tree))).to.deep.equal({ server: 'pg2' });
     const alone = settle(withReport(tree, 'pg2', null)).situation;
     const { servers, decision } = statusOf(view(alone), decide(alone));
     expect(servers[2]).to.deep.include({
       state: 'streaming',
-      follows: { server: 'pg1', because: 'pg2 does not answer' },
+      follows: { server: 'pg1', because: 'pg2 is not responding' },
     });
     expect(decision.because).to.include('pg2');
   });
 
-  it('streams, by the word of its upstream', () => {
+  it('counts as streaming only if its upstream confirms it', () => {
     expect(isFed(serverIn(tree), view(tree))).to.equal(true);
     const { standbys: _, ...postgres } = standbyOf(tree, 'pg2');
     const refused = withReport(tree, 'pg2', { postgres });
@@ -202,41 +206,41 @@ describe('a standby with an upstream', () => {
   });
 });
 
-describe('commits and failovers with a standby that follows another one', () => {
+describe('a cascading standby under synchronous replication', () => {
   const tree = settled(SYNCHRONOUS);
 
-  it('rely on those that follow the primary alone', () => {
+  it('is excluded from the synchronous set', () => {
     expect(tree.state?.sync.wanted).to.deep.equal({ number: 1, names: ['pg2'] });
     expect(tree.state?.sync.guaranteed).to.deep.equal({ number: 1, names: ['pg2'] });
     expect(followed(tree)).to.equal('pg2');
   });
 
-  it('keep it at the primary until it is in no set', () => {
+  it('streams from the primary until it has left both synchronous sets', () => {
     const sync = { ...tree.state!.sync, guaranteed: { number: 1, names: ['pg2', 'pg3'] } };
     const before = { ...tree, state: { ...tree.state!, sync } };
     expect(followed(before)).to.equal('pg1');
-    expect(why(before)).to.match(/a commit may still wait for it/);
+    expect(why(before)).to.match(/still a synchronous standby/);
   });
 
-  it('take it in again when nobody else follows the primary', () => {
+  it('becomes synchronous when no other standby streams from the primary', () => {
     const later = { ...tree, now: '2026-01-01T00:20:00.000Z' };
     const alone = settle(withReport(later, 'pg2', null)).situation;
     expect(alone.state?.sync.wanted).to.deep.equal({ number: 1, names: ['pg3'] });
   });
 
-  it('have it at the primary at once when they wait for its upstream', () => {
+  it('reconnects to the primary immediately if its upstream blocks commits', () => {
     const { postgres } = tree.observation.reports['pg1']!.report;
-    if (postgres.state !== 'primary') throw new Error('pg1 is no primary');
+    if (postgres.state !== 'primary') throw new Error('pg1 is not a primary');
     const lonely = withReport(tree, 'pg1', { postgres: { ...postgres, standbys: [] } });
     expect(followed(lonely)).to.equal('pg1');
-    expect(why(lonely)).to.match(/commits wait for pg2, which does not stream/);
+    expect(why(lonely)).to.match(/commits are waiting for pg2, which is not streaming/);
   });
 
-  it('have it as a peer: it may take over', () => {
+  it('is a failover candidate', () => {
     expect(wantedContract(view(tree))?.peers).to.deep.equal(['pg2', 'pg3']);
   });
 
-  it('do not take its stream for a sign of life of the primary', () => {
+  it('is not evidence that the primary is alive', () => {
     const taskId = 't1';
     const service = 'pgswarm-orders-pg1';
     const task = { id: taskId, service, nodeId: 'id-n1', createdAt: '', error: null };
@@ -254,17 +258,17 @@ describe('commits and failovers with a standby that follows another one', () => 
   });
 });
 
-describe('what a leader notes of a feed', () => {
+describe('upstream connection tracking', () => {
   const tree = settled();
   const { report } = tree.observation.reports['pg3']!;
   const problem = { reason: 'NotStreaming', message: 'requested starting point is ahead' };
 
-  it('is broken while the upstream refuses it, whatever PostgreSQL calls that', () => {
+  it('treats a rejected connection as broken even if PostgreSQL reports streaming', () => {
     const feeds = feedsReported({ pg3: feed(0, 'pg2') }, { ...report, problem }, NOW_MS);
     expect(feeds['pg3']).to.deep.equal({ from: 'pg2', isStreaming: false, sinceMs: NOW_MS });
   });
 
-  it('counts the failures of one upstream, and tries it ever later', () => {
+  it('retries a failing upstream with exponential backoff', () => {
     const { follows: _, ...direct } = report;
     let feeds: Feeds = {};
     for (const [atMs, said] of [
@@ -283,7 +287,7 @@ describe('what a leader notes of a feed', () => {
   });
 });
 
-describe('the line above a server', () => {
+describe('the ancestors of a standby', () => {
   const servers = [
     { name: 'pg1' },
     { name: 'pg2', upstream: 'pg1' },
@@ -294,7 +298,7 @@ describe('the line above a server', () => {
     ['pg2', []],
     ['pg4', ['pg2', 'pg1']],
   ] as const) {
-    it(`ends below ${primary} when that is primary`, () => {
+    it(`stop before the primary ${primary}`, () => {
       expect(lineAbove('pg3', { primary, servers })).to.deep.equal(above);
     });
   }

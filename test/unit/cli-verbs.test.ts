@@ -1,6 +1,6 @@
 /**
- * Goal: a verb writes exactly what the person has asked for, or nothing and says why. Method: the
- * command runs on records in memory; what it printed and what is in the record afterwards is compared.
+ * Checks that each command either records exactly what the user requested, or changes nothing and
+ * explains why. The commands run against an in-memory store.
  */
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
@@ -59,7 +59,7 @@ const DUMP: BackupSummary = {
 };
 const paused = { since: '2026-01-01T00:05:00.000Z', by: 'ada' };
 
-/** pg1 was heard for the last time 12 s ago, 4 kB ahead of pg2. */
+/** pg1 last reported 12 s ago, when it was 4 kB ahead of pg2. */
 function primaryGone(): Situation {
   const { observation, nowMs } = pair;
   const { report } = observation.reports['pg1']!;
@@ -73,7 +73,7 @@ interface Ran {
   readonly code: number;
   readonly text: string;
   readonly state: ClusterState;
-  /** Whether the leader has been told to read the records again. */
+  /** Whether the leading operator was notified to reload the records. */
   readonly isWoken: boolean;
 }
 
@@ -92,7 +92,7 @@ async function type(
   return { code, text: output.text(), state: state!.value, isWoken };
 }
 
-/** The record changes like this by the next look. */
+/** Applies these changes to the state record before the command next polls it. */
 const becomes = (changes: (state: ClusterState) => Partial<ClusterState>) => ({
   acts: (situation: Situation): Situation => withState(situation, changes(situation.state!)),
 });
@@ -110,39 +110,39 @@ const REFUSED: readonly Refused[] = [
   {
     name: 'an unknown server',
     command: 'promote orders pg-2',
-    says: /no server pg-2\. Did you mean pg2\?/,
+    says: /no server named pg-2\. Did you mean pg2\?/,
   },
   {
     name: 'the primary',
     command: 'promote orders pg1',
-    says: /pg1 is the primary of orders already/,
+    says: /pg1 is already the primary of orders/,
   },
   {
-    name: 'while another change is under way',
+    name: 'during another role change',
     command: 'promote orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /A switchover from pg1 to pg2 is under way/,
+    says: /A switchover from pg1 to pg2 is already in progress/,
   },
   {
-    name: 'a new copy where all servers use the same data',
+    name: 'a reclone on shared storage',
     command: 'reclone orders pg2 --yes',
     situation: withSpec(pair, { sharedStorage: { path: '/mnt' } }),
-    says: /pg2 has no copy of its own/,
+    says: /Cannot reclone pg2: all servers of orders use the same data/,
   },
   {
-    name: 'a restore in place where all servers use the same data',
+    name: 'an in-place restore on shared storage',
     command: 'restore orders --latest --yes',
     situation: withSpec(pair, { sharedStorage: { path: '/mnt' } }),
-    says: /orders is not restored in place: on shared storage/,
+    says: /Cannot restore orders in place: on shared storage/,
   },
   {
     name: 'while the cluster is paused',
     command: 'promote orders pg2',
     situation: withState(pair, { paused }),
-    says: /paused; first: pgswarm resume orders/,
+    says: /paused\. Resume it first: pgswarm resume orders/,
   },
   {
-    name: 'a server that is kept stopped',
+    name: 'a fenced server',
     command: 'promote orders pg2',
     situation: withState(pair, { fenced: ['pg2'] }),
     says: /first: pgswarm unfence orders pg2/,
@@ -151,7 +151,7 @@ const REFUSED: readonly Refused[] = [
     name: 'a server that has no data',
     command: 'promote orders pg2',
     situation: withState(pair, { volumes: { pg1: { volumeId: 'a' } } }),
-    says: /pg2 has no data yet/,
+    says: /pg2: it has no data yet/,
   },
   {
     name: 'a cluster without a primary',
@@ -160,109 +160,113 @@ const REFUSED: readonly Refused[] = [
     says: /no primary yet/,
   },
   {
-    name: 'a loss that nobody has to bear',
+    name: 'accepting data loss unnecessarily',
     command: 'promote orders pg2 --accept-data-loss --yes',
-    says: /Nothing has to be lost: .* Leave out --accept-data-loss/,
+    says: /without data loss is possible: .* Omit --accept-data-loss/,
   },
   {
-    name: 'a loss that cannot be named',
+    name: 'data loss that cannot be estimated',
     command: 'promote orders pg2 --accept-data-loss --yes',
     situation: withReport(primaryGone(), 'pg2', null),
-    says: /the loss cannot be named/,
+    says: /Could not estimate the data loss/,
   },
   {
-    name: 'the death of a primary that lives',
+    name: 'declaring a running primary dead',
     command: 'promote orders pg2 --primary-is-dead --yes',
-    says: /pg1 is not dead: it reports that it accepts writes/,
+    says: /Cannot use --primary-is-dead: pg1 reports that it is accepting writes/,
   },
   {
-    name: 'a loss that nobody has confirmed',
+    name: 'unconfirmed data loss',
     command: 'promote orders pg2 --accept-data-loss',
     situation: primaryGone(),
-    says: /give --yes/,
+    says: /Use --yes/,
   },
   {
-    name: 'while somebody is about to become primary',
+    name: 'during a switchover',
     command: 'pause orders',
     situation: withState(pair, { change: switching }),
-    says: /under way in orders: pause it in a moment/,
+    says: /Cannot pause orders: .* in progress\. Retry/,
   },
-  { name: 'the primary, unconfirmed', command: 'fence orders pg1', says: /all writes stop/ },
+  { name: 'the primary, unconfirmed', command: 'fence orders pg1', says: /all writes will stop/ },
   {
     name: 'a server whose role is changing',
     command: 'fence orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /fence pg2 in a moment/,
+    says: /Cannot fence pg2: .* in progress\. Retry/,
   },
   {
-    name: 'a standby for which all writes would wait, unconfirmed',
+    name: 'a required synchronous standby, unconfirmed',
     command: 'fence orders pg2',
     situation: withSpec(pair, {
       replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
     }),
-    says: /without pg2 there are 0: all writes wait/,
+    says: /0 would remain without pg2\. All writes will block/,
   },
   {
     name: 'while the cluster is paused',
     command: 'delete orders --yes',
     situation: withState(pair, { paused }),
-    says: /paused; first: pgswarm resume orders/,
+    says: /paused\. Resume it first: pgswarm resume orders/,
   },
-  { name: 'an unknown server', command: 'unfence orders pg3', says: /no server pg3/ },
-  { name: 'an unknown server', command: 'restart orders pg3', says: /no server pg3/ },
+  { name: 'an unknown server', command: 'unfence orders pg3', says: /no server named pg3/ },
+  { name: 'an unknown server', command: 'restart orders pg3', says: /no server named pg3/ },
   {
     name: 'while the cluster is paused',
     command: 'restart orders',
     situation: withState(pair, { paused }),
-    says: /paused; first: pgswarm resume orders/,
+    says: /paused\. Resume it first: pgswarm resume orders/,
   },
   {
-    name: 'while a change is under way',
+    name: 'during a role change',
     command: 'restart orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /restart it afterwards/,
+    says: /Cannot restart orders: .* in progress\. Retry/,
   },
   {
-    name: 'a server that is kept stopped',
+    name: 'a fenced server',
     command: 'restart orders pg2',
     situation: withState(pair, { fenced: ['pg2'] }),
     says: /first: pgswarm unfence orders pg2/,
   },
-  { name: 'an unknown server', command: 'backup orders --server pg3', says: /no server pg3/ },
+  { name: 'an unknown server', command: 'backup orders --server pg3', says: /no server named pg3/ },
   {
     name: 'while the cluster is paused',
     command: 'backup orders',
     situation: withState(pair, { paused }),
-    says: /paused; first: pgswarm resume orders/,
+    says: /paused\. Resume it first: pgswarm resume orders/,
   },
   {
-    name: 'while another backup is under way',
+    name: 'during another backup',
     command: 'backup orders',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
-    says: /asked for by bob at .*End it: pgswarm backup orders --cancel/,
+    says: /requested by bob at .*Cancel it with: pgswarm backup orders --cancel/,
   },
   {
-    name: 'the changes to a dump',
+    name: 'an incremental dump',
     command: 'backup orders --method dump --incremental',
     says: /Only a base backup can be incremental/,
   },
-  { name: 'for ever', command: 'archive pause orders --for 25h', says: /at most 1d/ },
-  { name: 'for no time', command: 'archive pause orders --for 0s', says: /more than 0s/ },
+  {
+    name: 'a duration above the limit',
+    command: 'archive pause orders --for 25h',
+    says: /at most 1d/,
+  },
+  { name: 'a zero duration', command: 'archive pause orders --for 0s', says: /greater than 0s/ },
   {
     name: 'on an unknown server',
     command: 'archive resume orders --server pg3',
-    says: /no server pg3/,
+    says: /no server named pg3/,
   },
   {
-    name: 'when nothing is left to restart',
+    name: 'when all servers are fenced',
     command: 'restart orders',
     situation: withState(pair, { fenced: ['pg1', 'pg2'] }),
-    says: /Every server is kept stopped/,
+    says: /all servers are fenced/,
   },
 ];
 
-describe('verbs', () => {
-  describe('refuse, and write nothing:', () => {
+describe('commands', () => {
+  describe('reject without changing the state:', () => {
     for (const { name, command, situation = pair, says } of REFUSED) {
       it(`${command}: ${name}`, async () => {
         const ran = await type(command, situation);
@@ -274,7 +278,7 @@ describe('verbs', () => {
   });
 
   describe('pause', () => {
-    it('says so in the record, wakes the leader, and names the way back', async () => {
+    it('records the pause, notifies the operator and explains how to resume', async () => {
       const ran = await type('pause orders');
       expect(ran.state.paused?.since).to.equal('2026-01-01T00:12:00.000Z');
       expect(ran.isWoken).to.equal(true);
@@ -282,19 +286,19 @@ describe('verbs', () => {
       expect(ran.text).to.include('pgswarm resume orders');
     });
 
-    it('keeps the first one', async () => {
+    it('keeps an existing pause', async () => {
       const ran = await type('pause orders', withState(pair, { paused }));
       expect(ran.code).to.equal(0);
       expect(ran.state.paused).to.deep.equal(paused);
-      expect(ran.text).to.include('was paused by ada 7 min ago already');
+      expect(ran.text).to.include('was already paused by ada 7 min ago');
     });
 
-    it('is possible while nobody can be elected: then a person decides', async () => {
+    it('is allowed while a failover has no candidate', async () => {
       const ran = await type('pause orders', withState(pair, { change: electing }));
       expect(ran.state.paused).not.to.equal(null);
     });
 
-    it('ends by resume, once', async () => {
+    it('is cleared by resume, which is idempotent', async () => {
       const ran = await type('resume orders', withState(pair, { paused }));
       expect([ran.state.paused, lastEvent(ran)]).to.deep.equal([null, 'resume']);
       expect((await type('resume orders')).text).to.include('is not paused');
@@ -305,7 +309,7 @@ describe('verbs', () => {
     const until = '2026-01-01T00:42:00.000Z';
     const both = { pg1: { until, by: 'ada' }, pg2: { until, by: 'ada' } };
 
-    it('pauses on every server, for half an hour', async () => {
+    it('pauses all servers for 30 minutes by default', async () => {
       const ran = await type('archive pause orders');
       const { by } = ran.state.archivePauses['pg1']!;
       expect(ran.state.archivePauses).to.deep.equal({ pg1: { until, by }, pg2: { until, by } });
@@ -313,7 +317,7 @@ describe('verbs', () => {
       expect(ran.text).to.include('pgswarm archive resume orders');
     });
 
-    it('pauses on one server for as long as is said, and leaves the other one alone', async () => {
+    it('pauses only the given server for the given duration', async () => {
       const ran = await type(
         'archive pause orders --server pg2 --for 2h',
         withState(pair, { archivePauses: both }),
@@ -322,7 +326,7 @@ describe('verbs', () => {
       expect(ran.state.archivePauses['pg2']!.until).to.equal('2026-01-01T02:12:00.000Z');
     });
 
-    it('goes on: on one server, on all, once', async () => {
+    it('resumes one server or all servers, idempotently', async () => {
       const paused = withState(pair, { archivePauses: both });
       const one = await type('archive resume orders --server pg2', paused);
       expect(one.state.archivePauses).to.deep.equal({ pg1: both.pg1 });
@@ -332,19 +336,21 @@ describe('verbs', () => {
     });
   });
 
-  it('delete: ends when the cluster comes back, since its file is still in Git', async () => {
+  it('delete fails if the cluster is recreated from Git', async () => {
     const commit = { id: '1a2b3c4d', author: 'Jane', at: '2026-01-01T00:00:00Z', subject: '' };
     const source = { kind: 'git', path: 'orders.yaml', commit } as const;
     const made = await world({ ...pair, record: { ...pair.record, source } });
-    // Already deleted and made again when it is looked at next.
+    // Simulate a cluster that is deleted and recreated before the next poll.
     made.store.update = <T>(record: StoredRecord<unknown>, value: T) =>
       Promise.resolve({ ...record, value });
     const output = recordingOutput();
     expect(await runCli(['delete', 'orders', '--yes'], portsOf(made, output))).to.equal(1);
-    expect(output.text()).to.match(/made again by commit 1a2b3c4 by Jane, orders\.yaml\. Take its/);
+    expect(output.text()).to.match(
+      /recreated by commit 1a2b3c4 by Jane, orders\.yaml\. Remove the cluster file/,
+    );
   });
 
-  it('delete --volumes: not while a cluster that was restored from one of them has it mounted', async () => {
+  it('delete --volumes fails while a restored cluster mounts one of the volumes', async () => {
     const theWorld = await world(pair);
     const restore = { volume: 'pgswarm.orders.pg1.archive', backup: null, target: TEST_TARGET };
     const copy = withSpec(pair, { cluster: 'copy', bootstrap: { restore } });
@@ -355,7 +361,9 @@ describe('verbs', () => {
       portsOf(theWorld, output),
     );
     expect(code).to.equal(1);
-    expect(output.text()).to.match(/pg1\.archive cannot be removed: copy.*take `bootstrap` out/);
+    expect(output.text()).to.match(
+      /Cannot remove volume \S+pg1\.archive: cluster copy.*Remove `bootstrap`/,
+    );
   });
 
   describe('password', () => {
@@ -367,7 +375,7 @@ describe('verbs', () => {
       return withReport(situation, 'pg1', { declared });
     };
 
-    it('is changed to a second one, and then the first one ends', async () => {
+    it('adds a second password and then revokes the first', async () => {
       const ran = await type('password orders app --rotate', pair, { acts });
       expect([ran.code, ran.state.logins]).to.deep.equal([0, overlapping]);
       const ended = await type(
@@ -378,7 +386,7 @@ describe('verbs', () => {
       expect(ended.state.logins).to.deep.equal({ app: { number: 1, isOverlapping: false } });
     });
 
-    it('is not changed while two of them work', async () => {
+    it('rejects a rotation while another is in progress', async () => {
       const ran = await type(
         'password orders app --rotate',
         withState(pair, { logins: overlapping }),
@@ -387,7 +395,7 @@ describe('verbs', () => {
       expect(ran.text).to.include('--finish');
     });
 
-    it('is that of a role of the file', async () => {
+    it('rejects a role that is not in the cluster file', async () => {
       const ran = await type('password orders nobody --rotate');
       expect([ran.code, ran.state.logins]).to.deep.equal([1, undefined]);
       expect(ran.text).to.include('ALTER ROLE');
@@ -395,7 +403,7 @@ describe('verbs', () => {
   });
 
   describe('fence', () => {
-    it('needs no question for a standby', async () => {
+    it('requires no confirmation for a standby', async () => {
       const ran = await type('fence orders pg2');
       expect([ran.code, ran.state.fenced]).to.deep.equal([0, ['pg2']]);
       expect(ran.text).to.include('pgswarm unfence orders pg2');
@@ -411,12 +419,12 @@ describe('verbs', () => {
       });
     }
 
-    it('is not asked twice', async () => {
+    it('does nothing for a server that is already fenced', async () => {
       const ran = await type('fence orders pg1', withState(pair, { fenced: ['pg1'] }));
       expect([ran.code, ran.state.events]).to.deep.equal([0, pair.state!.events]);
     });
 
-    it('ends by unfence, also of a server that the spec has lost', async () => {
+    it('is cleared by unfence, even if the server is no longer in the spec', async () => {
       const ran = await type('unfence orders pg9', withState(pair, { fenced: ['pg2', 'pg9'] }));
       expect([ran.code, ran.state.fenced]).to.deep.equal([0, ['pg2']]);
     });
@@ -438,7 +446,7 @@ describe('verbs', () => {
       rehearsal: { id: 'r1', state: 'ready', words, outcome: null },
     });
 
-    it('is asked for, waited for, and says where to look', async () => {
+    it('requests a preview, waits and explains how to connect', async () => {
       const ran = await type(
         'restore orders --preview --time 2026-11-21T18:14:59+01',
         shown,
@@ -448,19 +456,23 @@ describe('verbs', () => {
       const request = ran.state.rehearsal!.request;
       expect(request.target.point).to.deep.equal({ kind: 'time', time: '2026-11-21T17:14:59Z' });
       expect([request.kind, request.target.action]).to.deep.equal(['preview', 'promote']);
-      expect(ran.text).to.include(`${words}; orders itself is as it was.`);
+      expect(ran.text).to.include(`${words}. Cluster orders is unchanged.`);
       expect(ran.text).to.include('pgswarm psql orders --preview');
     });
 
-    it('to the end of the WAL needs no action', async () => {
+    it('requires no recovery target action with --latest', async () => {
       const ran = await type('restore orders --preview --latest --wait 1');
       expect(ran.state.rehearsal?.request.target.action).to.equal('promote');
     });
 
     for (const [what, options, says] of [
       ['a time without a zone', '--time 2026-11-21T17:14:59', /no time zone.*add Z for UTC/],
-      ['no point', '', /it does not say to which point: name one of time, lsn/],
-      ['two points', '--latest --xid 731', /it names 2 points: xid, latest/],
+      ['a missing recovery target', '', /no recovery target is specified.*one of time, lsn/],
+      [
+        'two recovery targets',
+        '--latest --xid 731',
+        /2 recovery targets are specified: xid, latest/,
+      ],
     ] as const) {
       it(`refuses ${what}`, async () => {
         const ran = await type(`restore orders --preview ${options}`.trim());
@@ -469,7 +481,7 @@ describe('verbs', () => {
       });
     }
 
-    it('ends', async () => {
+    it('can be ended', async () => {
       const target = TEST_TARGET;
       const request = { kind: 'preview', target, backup: null, server: null } as const;
       const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
@@ -489,32 +501,34 @@ describe('verbs', () => {
     const ended = (problem: RecoveryProblem | null): Partial<World> =>
       becomes(() => ({ rehearsal: null, lastDrill: { ...result, ...outcome, problem } }));
 
-    it('is asked for, waited for, and says how long it took', async () => {
+    it('requests a drill, waits and prints the duration', async () => {
       const ran = await type('drill orders', pair, ended(null));
       expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'drill']);
       expect(ran.text).to.include(
-        'The data can be had back: restored on pg2 in 4s of backup b1, up to 0/4000000.',
+        'Restore drill passed: restored on pg2 in 4s from backup b1, up to LSN 0/4000000.',
       );
     });
 
-    it('fails with the words of what is wrong', async () => {
+    it('fails with the reported problem', async () => {
       const problem = { reason: 'WalMissing', message: 'WAL is missing in the archive' };
       const ran = await type('drill orders', pair, ended(problem));
       expect(ran.code).to.equal(1);
-      expect(ran.text).to.include('Restore test on pg2: WAL is missing in the archive');
+      expect(ran.text).to.include('Restore drill failed on pg2: WAL is missing in the archive');
     });
 
-    it('is called off', async () => {
+    it('can be cancelled', async () => {
       const request = { kind: 'drill', target: TEST_TARGET, backup: null, server: null } as const;
       const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
       const underWay = withState(pair, { rehearsal });
       const second = await type('drill orders', underWay);
       expect(second.code).to.equal(1);
-      expect(second.text).to.match(/asked for by bob at .*End it: pgswarm drill orders --cancel/s);
+      expect(second.text).to.match(
+        /requested by bob at .*Stop it with: pgswarm drill orders --cancel/s,
+      );
       const ran = await type('drill orders --cancel', underWay);
       expect([ran.code, ran.state.rehearsal]).to.deep.equal([0, null]);
       expect((await type('drill orders --cancel')).text).to.include(
-        'No restore test is under way.',
+        'No restore drill is in progress.',
       );
     });
   });
@@ -526,33 +540,35 @@ describe('verbs', () => {
         lastBackup: { id: 'b1', server: 'pg2', at: '2026-01-01T00:10:00.000Z', problem },
       }));
 
-    it('is asked for, waited for, and said to be complete', async () => {
+    it('requests a backup, waits and reports completion', async () => {
       const ran = await type('backup orders', pair, ended(null));
       expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'backup']);
-      expect(ran.text).to.include('Backup b1 is complete on pg2, and verified.');
+      expect(ran.text).to.include('Backup b1 completed on pg2 and passed verification.');
     });
 
-    it('asks for what the options say', async () => {
+    it('passes the options in the request', async () => {
       const ran = await type('backup orders --incremental --plain --max-rate 50MB --wait 1');
       expect(ran.state.backup?.request).to.include({
         ...{ method: 'base', incremental: true, format: 'plain', server: null },
         bytesPerSecondMax: 50 * 1024 ** 2,
       });
-      expect(ran.text).to.match(/the backup is not complete after 1 s: .*The operator goes on/s);
+      expect(ran.text).to.match(
+        /Timed out after 1 s waiting for the backup to complete: .*The operation continues/s,
+      );
     });
 
-    it('fails in the words of the server', async () => {
-      const ran = await type('backup orders', pair, ended('no room'));
+    it("fails with the server's error message", async () => {
+      const ran = await type('backup orders', pair, ended('disk full'));
       expect(ran.code).to.equal(1);
-      expect(ran.text).to.include('Backup b1: no room');
+      expect(ran.text).to.include('Backup b1 failed: disk full');
     });
 
-    it('is called off by a person', async () => {
+    it('can be cancelled', async () => {
       const underWay = withState(pair, { backup: { request: REQUEST, begun: null } });
       const ran = await type('backup orders --cancel', underWay);
       expect([ran.code, ran.state.backup]).to.deep.equal([0, null]);
       expect(ran.state.lastBackup?.problem).to.match(/called off by/);
-      expect((await type('backup orders --cancel')).text).to.include('No backup is under way.');
+      expect((await type('backup orders --cancel')).text).to.include('No backup is in progress.');
     });
   });
 
@@ -567,14 +583,14 @@ describe('verbs', () => {
           : { load: null, lastLoad: { id: load.request.at, server: 'pg1', problem } },
       );
 
-    it('is asked for once it was confirmed, waited for, and said to be done', async () => {
+    it('requests the load after confirmation, waits and reports completion', async () => {
       const ran = await type(`load orders ${id} --replace`, holding('dump', 'pg1'), {
         ...ended(null),
         answer: 'app',
       });
       expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'load']);
-      expect(ran.text).to.include('what was written into it since is gone');
-      expect(ran.text).to.include(`pg1 has loaded database app from backup ${id}.`);
+      expect(ran.text).to.include('all changes made since the dump will be lost');
+      expect(ran.text).to.include(`Loaded database app from backup ${id} on pg1.`);
     });
 
     it('does nothing unless the name of the database is typed', async () => {
@@ -582,16 +598,20 @@ describe('verbs', () => {
       expect([ran.code, ran.state.load]).to.deep.equal([1, null]);
     });
 
-    it('fails in the words of the server', async () => {
+    it("fails with the server's error message", async () => {
       const ran = await type(`load orders ${id} --yes`, holding('dump', 'pg1'), ended('it exists'));
       expect(ran.code).to.equal(1);
       expect(ran.text).to.include('it exists');
     });
 
     for (const [name, situation, words] of [
-      ['unknown', pair, /There is no backup 20261121T050000Z/],
-      ['no dump', holding('base', 'pg1'), /is a base backup, of the whole server/],
-      ['not on the primary yet', holding('dump', 'pg2'), /is on pg2, and not on the primary pg1/],
+      ['unknown', pair, /Backup 20261121T050000Z does not exist/],
+      ['not a dump', holding('base', 'pg1'), /is a base backup of the whole server/],
+      [
+        'not on the primary yet',
+        holding('dump', 'pg2'),
+        /is stored on pg2 but not on the primary pg1/,
+      ],
     ] as const) {
       it(`is refused for a backup that is ${name}`, async () => {
         const ran = await type(`load orders ${id} --yes`, situation);
@@ -604,7 +624,7 @@ describe('verbs', () => {
   describe('restart', () => {
     const done = becomes(() => ({ restart: null }));
 
-    it('takes the primary last, and leaves out who is kept stopped', async () => {
+    it('restarts the primary last and skips fenced servers', async () => {
       const trio = withState(
         withSpec(pair, {
           servers: ['pg1', 'pg2', 'pg3', 'pg4'].map((name, index) => ({
@@ -626,23 +646,25 @@ describe('verbs', () => {
       expect(ran.text).to.include('PostgreSQL has been restarted on pg2, pg4, pg1.');
     });
 
-    it('of one server is of that server only', async () => {
+    it('restarts only the given server', async () => {
       const ran = await type('restart orders pg1', pair, done);
       expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'restart']);
       expect(ran.text).to.include('PostgreSQL has been restarted on pg1.');
     });
 
-    it('says that it goes on when the wait is over', async () => {
+    it('explains on timeout that the restart continues', async () => {
       const ran = await type('restart orders --wait 60');
       expect(ran.code).to.equal(1);
-      expect(ran.text).to.match(/not all restarted after 60 s: .*The operator goes on/s);
+      expect(ran.text).to.match(
+        /Timed out after 60 s waiting for pg2, pg1 to restart: .*The operation continues/s,
+      );
       expect(ran.state.restart?.servers).to.deep.equal(['pg2', 'pg1']);
     });
 
-    it('ends when another one has taken its place', async () => {
+    it('stops waiting when a newer request replaces it', async () => {
       const other = becomes(() => ({ restart: { id: 'other', servers: ['pg1'] } }));
       const ran = await type('restart orders', pair, other);
-      expect(ran.text).to.include('another restart has taken the place of this one');
+      expect(ran.text).to.include('the restart was superseded by a newer restart request');
     });
   });
 
@@ -664,30 +686,30 @@ describe('verbs', () => {
           },
     );
 
-    it('asks for nothing but a switchover, waits for it, and says what to commit', async () => {
+    it('requests a switchover, waits and prints the change to commit', async () => {
       const ran = await type('promote orders pg2', pair, done);
       expect(ran.code).to.equal(0);
       expect(ran.text).to.include(
-        'pg2 is the primary of orders now (switchover pg1 → pg2, write gap 87 ms, nothing lost).\n' +
-          'Commit it, so that the file says what is: primary: pg2\n' +
-          'Back again: pgswarm promote orders pg1',
+        'pg2 is now the primary of orders (switchover pg1 → pg2, write downtime 87 ms, no data lost).\n' +
+          'To make the change permanent, update the cluster file: primary: pg2\n' +
+          'Switch back with: pgswarm promote orders pg1',
       );
       expect([ran.state.primary, lastEvent(ran)]).to.deep.equal(['pg2', 'promote']);
     });
 
-    it('makes a server primary on shared storage that has no data of its own', async () => {
+    it('promotes a server without its own data on shared storage', async () => {
       const shared = withSpec(pair, { sharedStorage: { path: '/mnt' } });
       const lone = withState(shared, { volumes: { pg1: { volumeId: 'a' } } });
       const { code, state } = await type('promote orders pg2', lone, done);
       expect([code, state.primary]).to.deep.equal([0, 'pg2']);
     });
 
-    it('has nothing to commit when the spec says so already', async () => {
+    it('suggests no commit if the spec already names the new primary', async () => {
       const ran = await type('promote orders pg2', withSpec(pair, { primary: 'pg2' }), done);
-      expect(ran.text).to.include('there is nothing to commit');
+      expect(ran.text).to.include('already declares this primary and needs no update');
     });
 
-    it('writes what the person answers for, after it has said what that is', async () => {
+    it('explains the risks before recording a forced promotion', async () => {
       const written: unknown[] = [];
       const ran = await type(
         'promote orders pg2 --accept-data-loss --primary-is-dead',
@@ -702,13 +724,13 @@ describe('verbs', () => {
       );
       expect(ran.code).to.equal(0);
       expect(ran.text.replaceAll(/\n {2}/g, ' ')).to.match(
-        /pg2 has the WAL up to 0\/3000000\.\n- pg1 is known to have reached 0\/3001000, which is 4\.0 kB more\.\n- pg1 was last heard 12 s ago\./,
+        /pg2 has received WAL up to 0\/3000000\.\n- The last known LSN of pg1 is 0\/3001000, which is 4\.0 kB ahead of pg2\.\n- pg1 last reported 12 s ago\./,
       );
-      expect(ran.text.replaceAll(/\s+/g, ' ')).to.include('there are two primaries');
+      expect(ran.text.replaceAll(/\s+/g, ' ')).to.include('the result is split-brain');
       expect(written[0]).to.deep.include({ to: 'pg2', acceptsLoss: true, primaryIsDead: true });
     });
 
-    it('says with how many a commit was, where replication is synchronous', async () => {
+    it('describes the synchronous guarantee', async () => {
       const guaranteed = (names: readonly string[]) =>
         withState(primaryGone(), {
           sync: { wanted: null, barrier: null, guaranteed: { number: 1, names } },
@@ -718,11 +740,11 @@ describe('verbs', () => {
           /\s+/g,
           ' ',
         );
-      expect(await text(['pg2'])).to.include('Every commit that a client was told of is on pg2.');
+      expect(await text(['pg2'])).to.include('pg2 has every acknowledged commit.');
       expect(await text(['pg2', 'pg3'])).to.include('some may be missing on pg2');
     });
 
-    it('is possible while nobody can be elected', async () => {
+    it('is allowed while a failover has no candidate', async () => {
       const situation = withState(primaryGone(), { change: electing });
       const ran = await type('promote orders pg2 --accept-data-loss --yes', situation, {
         acts: (now) => withState(done.acts(now), { change: null }),
@@ -730,17 +752,17 @@ describe('verbs', () => {
       expect(ran.code).to.equal(0);
     });
 
-    it('takes the wish back when it is not granted in time', async () => {
+    it('withdraws the request on timeout', async () => {
       const ran = await type('promote orders pg2 --wait 5', withReport(pair, 'pg2', null));
       expect(ran.code).to.equal(1);
       expect(ran.text).to.match(
-        /not the primary of orders after 5 s: .*the wish is taken back\.$/s,
+        /after 5 s waiting for pg2 to become the primary of orders: .*the request has been withdrawn\.$/s,
       );
       expect(ran.state.request).to.equal(null);
       expect(ran.isWoken).to.equal(true);
     });
 
-    it('takes the wish back when the operator refuses it and nothing moves', async () => {
+    it('withdraws the request if the switchover stays blocked', async () => {
       const late = withReport(pair, 'pg1', {
         postgres: {
           ...pair.observation.reports['pg1']!.report.postgres,
@@ -749,13 +771,11 @@ describe('verbs', () => {
       });
       const ran = await type('promote orders pg2', late);
       expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
-      expect(ran.text).to.match(
-        /more than switchover\.maxLag allows .* the wish is taken back\.$/s,
-      );
+      expect(ran.text).to.match(/exceeds switchover\.maxLag .* the request has been withdrawn\.$/s);
       expect(ran.text).not.to.include('after 60 s');
     });
 
-    it('goes on waiting for a server that has promised to wait', async () => {
+    it('keeps waiting for a target with an active promise', async () => {
       let looks = 0;
       const leased = running({ failover: { ...spec().failover, mode: 'automatic' } });
       const promised = withReport(leased, 'pg2', { protocol: 4, promiseLeftMs: 14_500 });
@@ -763,10 +783,10 @@ describe('verbs', () => {
         acts: (situation) => ((looks += 1) > 40 ? done.acts(situation) : situation),
       });
       expect([ran.code, ran.state.primary]).to.deep.equal([0, 'pg2']);
-      expect(ran.text).to.include('has promised the primary to wait');
+      expect(ran.text).to.include("extended the primary's lease");
     });
 
-    it('bears a Docker that does not answer for a moment', async () => {
+    it('tolerates a transient Docker error', async () => {
       const made = { ...(await world(pair)), ...done };
       const output = recordingOutput();
       const ports = portsOf(made, output);
@@ -781,16 +801,16 @@ describe('verbs', () => {
       };
       const connect = () => ({ ...access, observe });
       expect(await runCli(['promote', 'orders', 'pg2'], { ...ports, connect })).to.equal(0);
-      expect(output.text()).to.match(/no answer yet\n.*pg2 is the primary of orders now/s);
+      expect(output.text()).to.match(/no answer yet\n.*pg2 is now the primary of orders/s);
     });
 
-    it('takes the wish back while nobody can be elected', async () => {
+    it('withdraws the request if no candidate can be elected', async () => {
       const stuck = becomes(({ request }) => (request === null ? {} : { change: electing }));
       const ran = await type('promote orders pg2', pair, stuck);
       expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
     });
 
-    it("leaves another person's wish alone", async () => {
+    it("does not withdraw another user's request", async () => {
       const theirs = becomes(({ request }) =>
         request === null ? {} : { request: { ...request, by: 'grace', at: 'later' } },
       );
@@ -798,10 +818,12 @@ describe('verbs', () => {
       expect([ran.code, ran.state.request?.by]).to.deep.equal([1, 'grace']);
     });
 
-    it('leaves a change alone that has begun', async () => {
+    it('does not withdraw the request once the switchover has started', async () => {
       const begun = becomes(({ request }) => (request === null ? {} : { change: switching }));
       const ran = await type('promote orders pg2 --wait 5', pair, begun);
-      expect(ran.text).to.match(/after 5 s: .*The operator goes on; see pgswarm why orders/s);
+      expect(ran.text).to.match(
+        /after 5 s .*The operation continues in the background\. See: pgswarm why orders/s,
+      );
       expect(ran.state.request?.to).to.equal('pg2');
     });
 
@@ -813,26 +835,26 @@ describe('verbs', () => {
       attempts: 1,
     };
 
-    it('says why the operator has given it up', async () => {
+    it('reports why the operator aborted the switchover', async () => {
       const given = becomes(({ request }) => (request === null ? {} : { refusal }));
       const ran = await type('promote orders pg2', withState(pair, { refusal }), given);
       expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
-      expect(ran.text).to.include('the switchover was given up: pg2 did not catch up within 10 s');
+      expect(ran.text).to.include('the switchover was aborted: pg2 did not catch up within 10 s');
     });
 
-    it('is not refused for what was given up before', async () => {
+    it('ignores an earlier aborted switchover', async () => {
       const ran = await type('promote orders pg2', withState(pair, { refusal }), done);
       expect([ran.code, ran.state.refusal]).to.deep.equal([0, null]);
     });
 
-    it('of the present primary takes another wish back', async () => {
+    it('withdraws a pending request when given the current primary', async () => {
       const request = { to: 'pg2', at: '', by: 'ada', acceptsLoss: false, primaryIsDead: false };
       const ran = await type('promote orders pg1', withState(pair, { request }));
       expect([ran.code, ran.state.request]).to.deep.equal([0, null]);
-      expect(ran.text).to.include('the wish for pg2 is taken back');
+      expect(ran.text).to.include('The request to promote pg2 has been withdrawn');
     });
 
-    it('waits for the next leader when one has just gone', async () => {
+    it('waits for a new leading operator', async () => {
       const made = { ...(await world(pair)), ...done };
       const output = recordingOutput();
       const ports = portsOf(made, output);
@@ -841,35 +863,35 @@ describe('verbs', () => {
       const cluster: typeof access.operator.cluster = (name) => {
         questions += 1;
         if (questions < 4) {
-          return Promise.reject(new OperatingError('transient', 'NoLeader', 'nobody leads'));
+          return Promise.reject(new OperatingError('transient', 'NoLeader', 'no leading operator'));
         }
         return access.operator.cluster(name);
       };
       const connect = () => ({ ...access, operator: { ...access.operator, cluster } });
       expect(await runCli(['promote', 'orders', 'pg2'], { ...ports, connect })).to.equal(0);
-      expect(output.text()).to.match(/nobody leads\n.*pg2 is the primary of orders now/s);
+      expect(output.text()).to.match(/no leading operator\n.*pg2 is now the primary of orders/s);
     });
 
-    it('is no use without an operator', async () => {
+    it('fails without an operator', async () => {
       const ran = await type('promote orders pg2', pair, { situation: null });
       expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
     });
   });
 
-  describe('the record', () => {
-    it('is read and written again when somebody else was faster', async () => {
+  describe('a state record update', () => {
+    it('is retried after a conflict', async () => {
       const store = await hasty(2);
       const ran = await type('pause orders', pair, { store });
       expect([ran.code, ran.state.paused?.since]).to.deep.equal([0, '2026-01-01T00:12:00.000Z']);
     });
 
-    it('is left alone when that never ends', async () => {
+    it('fails if conflicts persist', async () => {
       const ran = await type('pause orders', pair, { store: await hasty(Infinity) });
       expect([ran.code, ran.state.paused]).to.deep.equal([1, null]);
-      expect(ran.text).to.include('try again');
+      expect(ran.text).to.include('Try again');
     });
 
-    it('of an earlier version is understood', async () => {
+    it('accepts a record from an earlier version', async () => {
       const { fenced: _, ...old } = pair.state!;
       const ran = await type('fence orders pg2', { ...pair, state: old as ClusterState });
       expect(ran.state.fenced).to.deep.equal(['pg2']);
@@ -877,7 +899,7 @@ describe('verbs', () => {
   });
 });
 
-/** A store in which the leader writes first, so many times. */
+/** Returns a store in which the first `times` state updates conflict with another write. */
 async function hasty(times: number): Promise<MemoryStore> {
   const { store } = await world(pair);
   let left = times;

@@ -1,7 +1,7 @@
 /**
- * A write counts and its answer is lost: until the record has been read and written again, so that
- * nothing of it can be on its way any more, no lease may be granted by what is known. The simulation
- * found two primaries here (seed 19).
+ * A write can take effect although its response is lost. No lease may be granted until the record
+ * has been read and rewritten, which invalidates any write still in flight. Simulation seed 19
+ * found a split-brain in this case.
  */
 import { expect } from 'chai';
 import { OperatingError } from '../../src/core/errors';
@@ -30,14 +30,15 @@ describe('the records of a cluster', () => {
       cluster: CLUSTER,
       store,
       assertLeading: () => {
-        if (!isLeading) throw new OperatingError('refused', 'NotLeading', 'another one leads');
+        if (!isLeading)
+          throw new OperatingError('refused', 'NotLeading', 'another operator is the leader');
       },
       onKnown: () => undefined,
     });
     await records.refresh();
   });
 
-  /** The write counts, and its answer is lost. */
+  /** Performs a write that takes effect but whose response is lost. */
   async function losingTheAnswer(): Promise<StoredRecord<unknown>> {
     const known = (await store.read(stateRecordName(CLUSTER)))!;
     const update = store.update.bind(store);
@@ -51,25 +52,25 @@ describe('the records of a cluster', () => {
     return known;
   }
 
-  it('are certain when a write was answered', async () => {
+  it('are known to be current after an acknowledged write', async () => {
     await records.write(after);
     expect(records.isCertain).to.equal(true);
     expect(records.state!.term).to.equal(7);
   });
 
-  it('are not certain until a lost write has been settled by another one', async () => {
+  it('are uncertain after a lost response until they are rewritten', async () => {
     const version = (await losingTheAnswer()).version;
     expect(records.isCertain).to.equal(false);
     await records.refresh();
     expect(records.isCertain).to.equal(true);
     expect(records.state!.term).to.equal(7);
     const now = (await store.read(stateRecordName(CLUSTER)))!;
-    expect(now.version, 'whatever is on its way names a version that is gone').to.be.greaterThan(
+    expect(now.version, 'any in-flight write must refer to an outdated version').to.be.greaterThan(
       version + 1,
     );
   });
 
-  it('are read again, and not written, by who does not lead any more', async () => {
+  it('are not rewritten by an operator that is no longer the leader', async () => {
     await losingTheAnswer();
     isLeading = false;
     const failure = await records.refresh().catch((error: unknown) => error);
@@ -77,7 +78,7 @@ describe('the records of a cluster', () => {
     expect(records.isCertain).to.equal(false);
   });
 
-  it('are read again when Docker announces a change, but not in a hurry', async () => {
+  it('are reloaded after a Docker event, except during an urgent refresh', async () => {
     const known = (await store.read(stateRecordName(CLUSTER)))!;
     await store.update(known, { ...before, term: 3 });
     records.announced();
@@ -87,13 +88,13 @@ describe('the records of a cluster', () => {
     expect(records.state!.term).to.equal(3);
   });
 
-  it('are read at once when a write has failed, however great the hurry', async () => {
+  it('are reloaded after a failed write, even during an urgent refresh', async () => {
     await losingTheAnswer();
     await records.refresh(true);
     expect(records.state!.term).to.equal(7);
   });
 
-  it('are certain again after a race that was lost, without another write', async () => {
+  it('need no rewrite after a version conflict', async () => {
     const known = (await store.read(stateRecordName(CLUSTER)))!;
     const other = await store.update(known, { ...before, term: 3 });
     await records.write(after).catch(() => undefined);

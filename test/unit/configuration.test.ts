@@ -1,6 +1,6 @@
 /**
- * Goal: what is declared anew reaches every server, in an order in which nobody is without what it
- * needs. Method: rows for the single decisions, and walks through the model from a spec to its end.
+ * Checks that spec changes reach every server in a safe order, using a table of single decisions
+ * and complete rollouts against the model.
  */
 import { expect } from 'chai';
 import { assignmentIn } from '../../src/core/assignment';
@@ -27,7 +27,7 @@ const supervised = (situation: Situation): Situation =>
 
 type Parameters = Readonly<Record<string, string>>;
 
-/** With other parameters in the spec, as the servers see it once they have been told. */
+/** Changes the spec's parameters and delivers them to the servers. */
 function told(situation: Situation, parameters: Parameters): Situation {
   const { postgres } = situation.record.spec;
   const changed = withSpec(situation, { postgres: { ...postgres, parameters } });
@@ -39,7 +39,8 @@ const LESS = { max_connections: '50' };
 const waiting = told(pair, MORE);
 const begun = (situation: Situation): ClusterState => {
   const [step] = decide(situation).steps;
-  if (step?.kind !== 'record') throw new Error(`nothing begins: ${decide(situation).because}`);
+  if (step?.kind !== 'record')
+    throw new Error(`expected a state update: ${decide(situation).because}`);
   return step.next;
 };
 const REFUSED = { heldBack: [], refused: { reason: 'SettingsRolledBack', message: 'too much' } };
@@ -62,37 +63,37 @@ const rows: readonly Row[] = [
     name: 'a parameter that needs a restart',
     situation: waiting,
     rule: 'restart-begin',
-    because: /^max_connections must take effect: pg2 and pg1 must be restarted$/,
+    because: /^pg2 and pg1 must be restarted because max_connections changed$/,
   },
   {
-    name: 'a standby that does not stream when others are to be restarted',
+    name: 'another standby is not streaming',
     situation: withReport(told(three, MORE), 'pg3', null),
     rule: 'restart-pending',
-    because: /it waits: pg3 does not follow the primary/,
+    because: /postponed: pg3 is not replicating from the primary/,
   },
   {
     name: 'a dump that is being loaded',
     situation: withState(waiting, { load: LOAD }),
     rule: 'restart-pending',
-    because: /it waits: a dump is being loaded/,
+    because: /postponed: a dump is being loaded/,
   },
   {
-    name: 'a standby that has not been told: it may need the restart, too, and come first',
+    name: 'a standby has not received the settings and may need to restart first',
     situation: withReport(waiting, 'pg2', {
       settings: { heldBack: [], refused: null, generation: waiting.record.generation - 1 },
     }),
     rule: 'restart-pending',
-    because: /it waits: pg2 has not been told the settings yet/,
+    because: /postponed: pg2 has not received the new settings yet/,
   },
   {
-    name: 'a primary whose only successor is kept stopped by a person',
+    name: 'the only promotable standby is fenced',
     situation: withState(waiting, { fenced: ['pg2'] }),
     rule: 'restart-pending',
     because:
-      /it waits: pg2 could take over meanwhile.*pgswarm unfence orders pg2; pgswarm restart orders pg1 restarts/,
+      /postponed: .* while pg2 is fenced; run pgswarm unfence orders pg2, .* pgswarm restart orders pg1$/,
   },
   {
-    name: 'the standby that is not, and not the primary after it',
+    name: 'only the unfenced standby restarts if it cannot be promoted',
     situation: withState(
       withSpec(told(three, MORE), {
         failover: { ...three.record.spec.failover, priorities: { pg3: 0 } },
@@ -100,16 +101,16 @@ const rows: readonly Row[] = [
       { fenced: ['pg2'] },
     ),
     rule: 'restart-begin',
-    because: /: pg3 must be restarted$/,
+    because: /^pg3 must be restarted because/,
   },
   {
-    name: 'a primary for which another standby stands in',
+    name: 'another standby can take over from the primary',
     situation: withState(told(three, MORE), { fenced: ['pg2'] }),
     rule: 'restart-begin',
-    because: /: pg3 and pg1 must be restarted$/,
+    because: /^pg3 and pg1 must be restarted because/,
   },
   {
-    name: 'a primary whose only standby is kept stopped, and never takes over',
+    name: 'the only standby is fenced and has priority 0',
     situation: withState(
       withSpec(waiting, {
         failover: { ...pair.record.spec.failover, priorities: { pg2: 0 } },
@@ -117,25 +118,26 @@ const rows: readonly Row[] = [
       { fenced: ['pg2'] },
     ),
     rule: 'restart-begin',
-    because: /: pg1 must be restarted$/,
+    because: /^pg1 must be restarted because/,
   },
   {
-    name: 'a service of the primary, whose only successor is kept stopped by a person',
+    name: 'the primary needs an update and the only promotable standby is fenced',
     situation: withState(
       withSpec(settle(supervised(imaged(pair))).situation, { update: pair.record.spec.update }),
       { fenced: ['pg2'] },
     ),
     rule: 'update-pending',
-    because: /is to be updated: .*; pg2 could take over.*pgswarm unfence orders pg2/,
+    because:
+      /needs an update: .*; a switchover is not possible while pg2 is fenced.*pgswarm unfence orders pg2/,
   },
   {
-    name: 'the only standby of commits that must wait for one',
+    name: 'restarting the only synchronous standby would block commits',
     situation: told(running({ replication: SYNCHRONOUS }), MORE),
     rule: 'restart-pending',
-    because: /without pg2 there are 0; pgswarm restart orders pg2 does it all the same/,
+    because: /restarting pg2 .* remaining: 0\); to restart anyway, run: pgswarm restart orders pg2/,
   },
   {
-    name: 'rounds that have not brought it into force',
+    name: 'repeated rollouts have not applied the change',
     situation: withState(waiting, {
       rollouts: {
         generation: waiting.record.generation,
@@ -144,10 +146,10 @@ const rows: readonly Row[] = [
       },
     }),
     rule: 'restart-pending',
-    because: /4 rounds of restarts have not brought it into force/,
+    because: /has not taken effect after 4 rolling restarts/,
   },
   {
-    name: 'more rounds than that, an hour after the first: each waits longer than the one before',
+    name: 'the backoff grows with each further rollout',
     situation: withState(waiting, {
       rollouts: {
         generation: waiting.record.generation,
@@ -156,10 +158,10 @@ const rows: readonly Row[] = [
       },
     }),
     rule: 'restart-pending',
-    because: /5 rounds of restarts have not brought it into force/,
+    because: /has not taken effect after 5 rolling restarts/,
   },
   {
-    name: 'the next round, when it has waited for its time',
+    name: 'the backoff has elapsed',
     situation: withState(waiting, {
       rollouts: {
         generation: waiting.record.generation,
@@ -170,14 +172,14 @@ const rows: readonly Row[] = [
     rule: 'restart-begin',
   },
   {
-    name: 'rounds for an earlier generation',
+    name: 'the previous rollouts were for an earlier generation',
     situation: withState(waiting, {
       rollouts: { generation: 1, since: waiting.now, count: ROLLOUTS_MAX },
     }),
     rule: 'restart-begin',
   },
   {
-    name: 'settings that PostgreSQL refused when they were tried',
+    name: 'PostgreSQL rejected the settings',
     situation: withReport(pair, 'pg1', {
       problem: { reason: 'ParameterRefused', message: 'no such parameter' },
     }),
@@ -185,7 +187,7 @@ const rows: readonly Row[] = [
     because: /^pg1: no such parameter$/,
   },
   {
-    name: 'a restarted standby that runs with its settings from before',
+    name: 'a restarted standby reverted to its previous settings',
     situation: withReport(withState(waiting, begun(waiting)), 'pg2', {
       settings: REFUSED,
       restartedFor: begun(waiting).restart!.id,
@@ -194,12 +196,12 @@ const rows: readonly Row[] = [
     because: /^pg2: too much$/,
   },
   {
-    name: 'settings that were rolled back: nothing is begun again',
+    name: 'reverted settings do not start another rollout',
     situation: withReport(waiting, 'pg2', { settings: REFUSED }),
     rule: 'settings-refused',
   },
   {
-    name: 'a primary whose turn it is, and nobody left to relieve it',
+    name: 'the primary is next and no standby can take over',
     situation: withState(pair, {
       fenced: ['pg2'],
       restart: { id: 'r', servers: ['pg1'], rollout: { because: 'x', primary: 'relieved' } },
@@ -207,19 +209,19 @@ const rows: readonly Row[] = [
     rule: 'restart-in-place',
   },
   {
-    name: 'a service of the primary that is not as declared, after all the others',
+    name: "only the primary's service differs from the spec",
     situation: imaged(alone),
     rule: 'update-begin',
   },
   {
-    name: 'the same, where a person decides on the primary',
+    name: "the primary's service differs and updates are supervised",
     situation: supervised(imaged(alone)),
     rule: 'update-pending',
-    because: /pg1 is the primary and waits for a person.*pgswarm restart orders pg1 restarts it/,
+    because: /primary pg1 requires a manual restart.*pgswarm restart orders pg1 to restart it/,
   },
 ];
 
-/** The rules that decide on the way to rest, each once in a row. */
+/** Returns the rules that act until the cluster converges, without consecutive duplicates. */
 function wayOf(situation: Situation): { readonly way: string[]; readonly end: Situation } {
   const way: string[] = [];
   const { situation: end, decision } = settle(situation, (now, { rule, steps }) => {
@@ -244,7 +246,7 @@ describe('configuration', () => {
     });
   }
 
-  it('restarts the standbys, has one take over, and gives the role back', () => {
+  it('restarts the standbys, switches over and switches back', () => {
     const { way, end } = wayOf(told(three, MORE));
     expect(way).to.deep.equal([
       'restart-begin',
@@ -270,7 +272,7 @@ describe('configuration', () => {
     expect(end.state?.term).to.equal(three.state?.term);
   });
 
-  it('restarts a standby for a lower limit only when it has replayed that the primary has it', () => {
+  it("restarts a standby for a lower limit only after it has replayed the primary's change", () => {
     const restart = {
       id: 'r',
       servers: ['pg2'],
@@ -286,7 +288,7 @@ describe('configuration', () => {
     expect(orderWith([])).to.equal('r');
   });
 
-  it('raises one and lowers another: what standbys need for themselves comes first', () => {
+  it('restarts standbys for their other changes before lowering a limit', () => {
     const { way } = wayOf(told(pair, { ...LESS, shared_buffers: '256MB' }));
     expect(way).to.deep.equal([
       'restart-begin',
@@ -298,7 +300,7 @@ describe('configuration', () => {
     ]);
   });
 
-  it('restarts a server that is alone in place', () => {
+  it('restarts a single server in place', () => {
     expect(wayOf(told(alone, MORE)).way).to.deep.equal([
       'restart-begin',
       'restart-next pg1',
@@ -306,7 +308,7 @@ describe('configuration', () => {
     ]);
   });
 
-  it('leaves the primary to a person where that is declared', () => {
+  it('does not restart the primary if updates are supervised', () => {
     const { way, end } = wayOf(supervised(told(three, MORE)));
     expect(way).to.deep.equal([
       'restart-begin',
@@ -315,12 +317,14 @@ describe('configuration', () => {
       'restart-pending',
     ]);
     const { because, findings } = decide(end);
-    expect(because).to.match(/^pg1 needs a restart for max_connections; pg1 is the primary/);
-    expect(because).to.match(/pgswarm promote orders pg2 lets pg2 take over first$/);
+    expect(because).to.match(
+      /^pg1 needs a restart to apply max_connections; the primary pg1 requires/,
+    );
+    expect(because).to.match(/pgswarm promote orders pg2 to switch over first$/);
     expect(findings[0]?.condition).to.deep.equal({ type: 'UpToDate', reason: 'RestartPending' });
   });
 
-  it('brings a new image to the standbys, and to the primary when it has been relieved', () => {
+  it('updates the image on the standbys, and on the primary after a switchover', () => {
     const { way, end } = wayOf(imaged(three));
     expect(way).to.deep.equal([
       'service-update',
@@ -334,7 +338,7 @@ describe('configuration', () => {
     expect(end.state?.primary).to.equal('pg1');
   });
 
-  it('replaces the primary’s container where a person has asked for its restart', () => {
+  it("replaces the primary's container when a user requests its restart", () => {
     const waits = supervised(imaged(alone));
     const restart = { id: 'r', servers: ['pg1'] };
     expect(wayOf(withState(waits, { restart })).way).to.deep.equal([
@@ -344,18 +348,18 @@ describe('configuration', () => {
     ]);
   });
 
-  it('restarts a standby that lacks a higher limit of the primary, whoever else is away', () => {
+  it("restarts a standby whose limit is below the primary's, even if another standby is down", () => {
     const changed = withReport(told(three, MORE), 'pg3', null);
     const { postgres } = changed.observation.reports['pg1']!.report;
     const raised = { ...postgres, pendingRestart: [] } as unknown as typeof postgres;
     const decision = decide(withReport(changed, 'pg1', { postgres: raised }));
-    expect(decision.because).to.equal('max_connections must take effect: pg2 must be restarted');
+    expect(decision.because).to.equal('pg2 must be restarted because max_connections changed');
     const other = told(three, { shared_buffers: '1GB' });
     const away = withReport(withReport(other, 'pg3', null), 'pg1', { postgres: raised });
     expect(decide(away).rule).to.equal('restart-pending');
   });
 
-  it('says of the declared primary that it takes over after the restarts', () => {
+  it('reports that a switchover is waiting for the rolling restart', () => {
     const restart = begun(told(three, MORE)).restart;
     const asked = withSpec(withState(three, { restart }), { primary: 'pg2' });
     const { findings } = decide(withReport(asked, 'pg3', null));
@@ -365,7 +369,7 @@ describe('configuration', () => {
     });
   });
 
-  it('replaces no second container while the first one is about to go', () => {
+  it('replaces only one container at a time', () => {
     const changed = imaged(three);
     const [step] = decide(changed).steps;
     const { nowMs, observation } = changed;
@@ -381,7 +385,7 @@ describe('configuration', () => {
     expect(decide(leaving).rule).not.to.equal('service-update');
   });
 
-  it('is not done with a server whose old container has been started and is about to go', () => {
+  it('does not complete a restart while the old container is about to be replaced', () => {
     const restart = { id: 'r', servers: ['pg2'] };
     const started = withReport(withState(pair, { restart }), 'pg2', { restartedFor: 'r' });
     const updated = (bootId: string): Situation => ({
@@ -395,12 +399,12 @@ describe('configuration', () => {
     expect(decide(updated('model')).rule).to.equal('restart-waits');
   });
 
-  it('restarts nobody while the container of another is about to go', () => {
+  it('postpones restarts while another container is shutting down', () => {
     const leaving = withReport(told(three, MORE), 'pg3', { isLeaving: true });
-    expect(decide(leaving).because).to.match(/it waits: the container of pg3 is being replaced/);
+    expect(decide(leaving).because).to.match(/postponed: the container of pg3 is being replaced/);
   });
 
-  it('replaces the container of a primary that is the first in its turn', () => {
+  it('replaces the container of a primary that restarts first', () => {
     const restart = {
       id: 'r',
       servers: ['pg1', 'pg2'],
@@ -411,7 +415,7 @@ describe('configuration', () => {
     expect(end.state?.restart).to.equal(null);
   });
 
-  it('keeps the primary that a person has asked for in the midst of the restarts', () => {
+  it('keeps a primary that a user promoted during the rollout', () => {
     const request = {
       to: 'pg2',
       at: pair.now,
@@ -429,14 +433,14 @@ describe('configuration', () => {
     expect(end.state?.override).to.include({ declared: 'pg1', to: 'pg2' });
   });
 
-  // Nobody has asked for another primary: `failback: hold` is not for a relief of a minute.
+  // `failback: hold` does not apply to the temporary switchover of a rollout.
   const held = withSpec(three, { failover: { ...three.record.spec.failover, failback: 'hold' } });
 
-  it('gives the role back where a failover would keep it', () => {
+  it('switches back even with failback: hold', () => {
     expect(wayOf(told(held, MORE)).end.state).to.include({ primary: 'pg1', override: null });
   });
 
-  it('gives the role to the primary that is declared in the midst of the restarts', () => {
+  it('switches to a primary that is declared during the rollout', () => {
     const restart = begun(told(held, MORE)).restart;
     const { end } = wayOf(withSpec(withState(told(held, MORE), { restart }), { primary: 'pg3' }));
     expect(end.state).to.include({ primary: 'pg3', override: null, restart: null });
@@ -463,7 +467,7 @@ describe('configuration', () => {
     expect(end.state?.override).to.include({ number: 2, declared: 'pg1', to: 'pg3' });
   });
 
-  it('tells nobody to restart beside a change of role, nor the primary before it is relieved', () => {
+  it('orders no restart during a role change, or before the primary has switched over', () => {
     const restart = { id: 'r', servers: ['pg1'], rollout: { because: '', primary: 'relieved' } };
     const orderOf = (state: Partial<ClusterState>): unknown => {
       const situation = withState(pair, state);
@@ -479,7 +483,7 @@ describe('configuration', () => {
     expect(orderOf({ restart: last, change })).to.equal(null);
   });
 
-  it('goes on with the others when a failover has changed the roles in the midst', () => {
+  it('continues the rollout after a failover', () => {
     const restart = {
       id: 'r',
       servers: ['pg3', 'pg1'],
@@ -493,15 +497,15 @@ describe('configuration', () => {
 
   const effects: readonly (readonly [string, Parameters, Parameters, string])[] = [
     ['work_mem', {}, { work_mem: '8MB' }, 'reload'],
-    ['shared_buffers', {}, { shared_buffers: '1GB' }, 'restart, the standbys first'],
-    ['max_connections', {}, MORE, 'restart, the standbys first'],
-    ['max_connections', {}, LESS, 'restart, the primary first'],
-    ['Max_Connections', { Max_Connections: '300' }, MORE, 'restart, the primary first'],
-    ['max_connections', MORE, {}, 'restart, the primary first'],
-    ['pg_stat_statements.max', {}, {}, 'reload; restart where its extension asks for one'],
+    ['shared_buffers', {}, { shared_buffers: '1GB' }, 'restart, standbys first'],
+    ['max_connections', {}, MORE, 'restart, standbys first'],
+    ['max_connections', {}, LESS, 'restart, primary first'],
+    ['Max_Connections', { Max_Connections: '300' }, MORE, 'restart, primary first'],
+    ['max_connections', MORE, {}, 'restart, primary first'],
+    ['pg_stat_statements.max', {}, {}, 'reload, or restart if the extension requires it'],
   ];
   for (const [name, before, after, effect] of effects) {
-    it(`says of ${name} from ${before[name] ?? 'nothing'} to ${after[name] ?? 'nothing'}: ${effect}`, () => {
+    it(`classifies changing ${name} from ${before[name] ?? 'unset'} to ${after[name] ?? 'unset'}: ${effect}`, () => {
       const [from, to] = [before, after].map(
         (parameters) => ({ version: 17, parameters }) as const,
       );
@@ -509,9 +513,9 @@ describe('configuration', () => {
     });
   }
 
-  it('knows what a later version takes by a reload', () => {
+  it('recognizes parameters that a later version can reload', () => {
     const effect = (version: 17 | 18): string =>
       effectOf('autovacuum_max_workers', { version, parameters: {} }, { version, parameters: {} });
-    expect([effect(17), effect(18)]).to.deep.equal(['restart, the standbys first', 'reload']);
+    expect([effect(17), effect(18)]).to.deep.equal(['restart, standbys first', 'reload']);
   });
 });

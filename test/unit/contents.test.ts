@@ -22,14 +22,14 @@ const withCollations = (...collations: readonly CollationsSeen[]): { contents: C
   contents: { collations, unlogged: NOTHING, slots: [] },
 });
 
-describe('the repair of indexes', () => {
-  it('rebuilds them before it notes the version', () => {
+describe('index repair', () => {
+  it('reindexes before refreshing the collation version', () => {
     expect(repairOf(seen())).to.equal(
       'REINDEX INDEX CONCURRENTLY public.item_name_idx; ALTER DATABASE shop REFRESH COLLATION VERSION;',
     );
   });
 
-  it('rebuilds all when there are too many to name, and quotes names', () => {
+  it('reindexes the whole database if there are too many indexes, and quotes names', () => {
     const changed = [{ collation: 'public."De"', recorded: '1', actual: '2' }];
     const indexes = { count: 9, names: ['a'] };
     expect(repairOf(seen({ database: 'My shop', changed, indexes }))).to.equal(
@@ -38,36 +38,36 @@ describe('the repair of indexes', () => {
   });
 });
 
-describe('collations that differ', () => {
+describe('collation version mismatches', () => {
   const conditionOf = (situation: Parameters<typeof decide>[0]): string | undefined =>
     decide(situation).findings.find(({ rule }) => rule === 'collations-differ')?.because;
 
-  it('are named with the repair on the primary, once for all servers with its library', () => {
+  it('are reported once, with repair statements for the primary', () => {
     const there = withReport(running(), 'pg1', withCollations(seen()));
     const everywhere = withReport(there, 'pg2', withCollations(seen()));
     expect(conditionOf(everywhere)).to.equal(
-      'pg1, database shop: its collation was version 153.14 and is 153.120 in this image; indexes ' +
-        'may miss rows (public.item_name_idx). In that database: ' +
+      'pg1, database shop: the default collation was created with version 153.14, but the image provides version 153.120; ' +
+        'index scans may miss rows (public.item_name_idx). To fix this, run in that database: ' +
         'REINDEX INDEX CONCURRENTLY public.item_name_idx; ALTER DATABASE shop REFRESH COLLATION VERSION;',
     );
   });
 
-  it('are cured by the same image where only a standby has another library', () => {
+  it("suggest the primary's image if only a standby is affected", () => {
     const situation = withReport(running(), 'pg2', withCollations(seen()));
-    expect(conditionOf(situation)).to.match(/^pg2, .* Give pg2 the image of pg1$/);
+    expect(conditionOf(situation)).to.match(/^pg2, .* Run pg2 with the same image as pg1$/);
   });
 
-  it('are none where nothing differs', () => {
+  it('are not reported if the versions match', () => {
     expect(conditionOf(withReport(running(), 'pg1', withCollations()))).to.equal(undefined);
     expect(conditionOf(running())).to.equal(undefined);
   });
 });
 
-describe('a cluster whose database is not there yet', () => {
-  it('is not ready, and nobody who waits for it is told so', () => {
+describe('a cluster whose database does not exist yet', () => {
+  it('is not reported as ready', () => {
     const situation = running();
     const { postgres } = situation.observation.reports['pg1']?.report ?? {};
-    if (postgres?.state !== 'primary') throw new Error('pg1 is no primary');
+    if (postgres?.state !== 'primary') throw new Error('pg1 is not a primary');
     const readyWith = (isProvided: boolean): boolean => {
       const seen = withReport(situation, 'pg1', { postgres: { ...postgres, isProvided } });
       const state = seen.state;
@@ -79,22 +79,22 @@ describe('a cluster whose database is not there yet', () => {
   });
 });
 
-describe('what the next primary does not have', () => {
+describe('warnings about unreplicated objects', () => {
   const names = ['app: public.cache', 'app: public.session'];
   const contents: Contents = { collations: [], unlogged: { count: 7, names }, slots: [] };
 
-  it('is said of unlogged tables', () => {
+  it('list unlogged tables', () => {
     expect(leftBehind(contents)).to.deep.equal([
-      'Empty on the new primary: 7 unlogged tables (app: public.cache, app: public.session and 5 more).',
+      'The change of primary empties 7 unlogged tables (app: public.cache, app: public.session and 5 more).',
     ]);
     expect(leftBehind(undefined)).to.deep.equal([]);
   });
 
-  it('is said of logical replication slots, and so is what they keep on an old primary', () => {
+  it('list logical slots and the WAL that they retain on a former primary', () => {
     const slot = { name: 'feed', active: false, keptBytes: 3 * 1024 ** 3 };
     const withSlot = { ...contents, unlogged: NOTHING, slots: [slot] };
     expect(leftBehind(withSlot)).to.deep.equal([
-      'Not on the new primary: logical replication slots (feed). Whoever reads from them gets an error until they are made there.',
+      'Some logical replication slots will not exist on the new primary (feed). Their consumers will fail until the slots are recreated.',
     ]);
     const dataVolume = { sizeBytes: 20 * 1024 ** 3, freeBytes: 15 * 1024 ** 3, fullInMs: null };
     const told = { contents: withSlot, dataVolume: { ...dataVolume, stage: 'ample' as const } };
@@ -104,11 +104,11 @@ describe('what the next primary does not have', () => {
         .map(({ because }) => because);
     expect(findingsOn('pg1')).to.deep.equal([]);
     expect(findingsOn('pg2')).to.deep.equal([
-      "pg2 keeps 3GB of WAL for the logical replication slot feed, from which nobody reads. If nobody needs it, run there: select pg_drop_replication_slot('feed');",
+      "pg2 retains 3GB of WAL for the inactive logical replication slot feed. If the slot is no longer needed, run on pg2: select pg_drop_replication_slot('feed');",
     ]);
   });
 
-  it('is part of a plan that changes the primary, and of no other', () => {
+  it('appear only in plans that change the primary', () => {
     const situation = withReport(running(), 'pg1', { contents });
     expect(forecast(withSpec(situation, { primary: 'pg2' })).leftBehind).to.have.length(1);
     expect(forecast(situation).leftBehind).to.deep.equal([]);

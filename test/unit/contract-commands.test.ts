@@ -6,14 +6,16 @@ import { RELEASES } from '../support/releases';
 
 for (const { version } of RELEASES) {
   describe(`the command line of ${version}`, () => {
-    it('is understood', () => {
+    it('is still accepted', () => {
       const refused = commandsRefused(recorded(version, 'commands'), commandsOffered());
       expect(refused).to.deep.equal([]);
     });
 
-    it('ends with the same exit codes', async () => {
+    it('returns the same exit codes', async () => {
       const other = takenAway(recorded(version, 'exits'), await exitsOffered(), ['exit codes']);
-      expect(sentences(other, 'scripts rely on it, leave it as it was')).to.deep.equal([]);
+      expect(
+        sentences(other, 'scripts depend on this exit code, so it must not change'),
+      ).to.deep.equal([]);
     });
   });
 }

@@ -8,22 +8,22 @@ import { RELEASES } from '../support/releases';
 
 for (const { version } of RELEASES) {
   describe(`the configuration of ${version}`, () => {
-    it('may be in a cluster file', () => {
+    it('is still valid in a cluster file', () => {
       expect(fieldsRefused(recorded(version, 'spec'), fieldsOffered())).to.deep.equal([]);
     });
 
-    it('means the same there', () => {
+    it('keeps the meaning of each field', () => {
       const lost = takenAway(recorded(version, 'spec-read'), specsRead(version), ['spec']);
       expect(sentences(lost, 'existing files must keep their meaning')).to.deep.equal([]);
     });
 
-    it('means the same in the environment', () => {
+    it('keeps the meaning of each environment variable', () => {
       expect(variablesIgnored(recorded(version, 'environment'))).to.deep.equal([]);
     });
 
-    it('has the same name', () => {
+    it('keeps all names', () => {
       const lost = takenAway(recorded(version, 'names'), namesOffered(version));
-      expect(sentences(lost, 'somebody looks for it by that name, keep it')).to.deep.equal([]);
+      expect(sentences(lost, 'users depend on this name, so it must not change')).to.deep.equal([]);
     });
   });
 }

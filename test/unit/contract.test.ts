@@ -1,7 +1,7 @@
 /**
- * Goal: whatever becomes of the servers of a cluster, nobody takes over from a primary that could go on by
- * promises, and every contract is reached. Method: two sides that know different contracts, as the
- * operator's own rules let them, and all ways in which peers can be divided between them.
+ * Checks that no standby can be promoted while peers could extend the primary's lease, and that
+ * contract changes converge. The tests interleave updates of the primary and the state record, and
+ * try every partition of the peers.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -14,7 +14,7 @@ import { type ServerSpec } from '../../src/core/spec/spec';
 import { running, spec, withReport, withSpec } from '../support/world';
 
 const NAMES = ['pg1', 'pg2', 'pg3', 'pg4'];
-/** There are three nodes. */
+/** pg4 shares a node with pg3, because there are only three nodes. */
 const serverOf = (name: string): ServerSpec =>
   name === 'pg4'
     ? { name, node: { hostname: 'n3' }, port: 5433 }
@@ -26,20 +26,20 @@ const withServers = (names: readonly string[]): Situation =>
 const told = (situation: Situation): Contract | null =>
   situation.observation.reports['pg1']!.report.obeys!.contract;
 
-/** The primary has heard from the leader, and says what it lives under. */
+/** The primary receives its assignment and acknowledges the contract. */
 const heard = (situation: Situation): Situation => {
   const { obeys } = situation.observation.reports['pg1']!.report;
   const contract = assignedContract(viewOf(situation, situation.state!));
   return withReport(situation, 'pg1', { obeys: { ...obeys!, contract } });
 };
 
-/** The leader writes what it would write of contracts now, and nothing else. */
+/** Applies the next decision only if it is a contract update. */
 const written = (situation: Situation): Situation => {
   const { rule, steps } = decide(situation);
   return rule.startsWith('contract-') ? steps.reduce(afterStep, situation) : situation;
 };
 
-/** Whether some of the peers suffice for the primary while others suffice for a promotion. */
+/** Whether one group of peers could extend the lease while the rest permit a promotion. */
 function canBeTwo(primary: Contract, record: Contract): boolean {
   const needed = primary.peers.length - skippedBy(primary);
   return Array.from({ length: 2 ** primary.peers.length }, (_, set) => set).some((set) => {
@@ -49,7 +49,7 @@ function canBeTwo(primary: Contract, record: Contract): boolean {
   });
 }
 
-describe('a contract', () => {
+describe('a lease contract', () => {
   it('lets the primary skip one of several peers', () => {
     expect(withServers(NAMES.slice(0, 2)).state!.contract).to.deep.equal({
       ttlMs: 5000,
@@ -61,27 +61,27 @@ describe('a contract', () => {
     expect(told(trio)).to.deep.equal(several);
   });
 
-  it('lets no primary skip a peer that does not understand it', () => {
+  it('does not allow skipping if the primary does not support it', () => {
     const trio = withServers(NAMES.slice(0, 3));
     const earlier = withReport(trio, 'pg1', { protocol: PROTOCOL_OF_SKIPPING - 1 });
     const settled = written(heard(earlier));
     expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
     const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL });
-    // The record is to say so first.
+    // The state record must be updated before the primary.
     expect(skippedBy(told(heard(renewed)))).to.equal(0);
     const later = heard(written(renewed));
     expect(skippedBy(later.state!.contract)).to.equal(1);
     expect(skippedBy(told(later))).to.equal(1);
   });
 
-  it('is not made harder to replace while the primary is silent', () => {
+  it('does not enable skipping while the primary is not reporting', () => {
     const trio = withServers(NAMES.slice(0, 3));
     const contract = { ttlMs: 5000, peers: ['pg2', 'pg3'] };
     const silent = withReport({ ...trio, state: { ...trio.state!, contract } }, 'pg1', null);
     expect(written(silent).state!.contract).to.deep.equal(contract);
   });
 
-  it('never lets somebody take over from a primary that has the promises it needs', () => {
+  it('never permits a promotion while the primary holds enough promises', () => {
     const all = withServers(NAMES);
     const event = fc.oneof(
       fc.constant(heard),

@@ -1,4 +1,4 @@
-/** A failover reports "nothing lost" only with proof. */
+/** A failover reports "no data lost" only with proof. */
 import { expect } from 'chai';
 import { ledgerLines, lossSummary } from '../../src/cli/text/ledger';
 import { upgradedRecord } from '../../src/core/earlier-records';
@@ -60,10 +60,12 @@ function rejoined(state: ClusterState, report: Partial<Report>, base = pair): Cl
 
 describe('the data loss of a failover', () => {
   it('is unknown without proof, even if the standby had all reported WAL', () => {
-    expect(summary(failedOver(null))).to.equal('loss unknown');
-    expect(summary(failedOver(null, null))).to.equal('loss unknown');
-    expect(summary(failedOver(null, '0/3000010'))).to.equal('loss unknown (at least 16 B)');
-    expect(lines(failedOver(null))).to.match(/^loss unknown in term 1, .*not verified by pg1$/);
+    expect(summary(failedOver(null))).to.equal('data loss unknown');
+    expect(summary(failedOver(null, null))).to.equal('data loss unknown');
+    expect(summary(failedOver(null, '0/3000010'))).to.equal('data loss unknown (at least 16 B)');
+    expect(lines(failedOver(null))).to.match(
+      /^possible data loss in term 1, .*not yet measured on pg1\nRunbook: \S+$/,
+    );
   });
 
   it('is corrected to the measured amount once', () => {
@@ -81,19 +83,19 @@ describe('the data loss of a failover', () => {
 
   it('stays unknown if the old primary returns without evidence for that term', () => {
     for (const report of [{}, { losslessTerm: 7 }, { losslessTerm: 1, obeys }]) {
-      expect(summary(rejoined(failedOver(null), report))).to.equal('loss unknown');
+      expect(summary(rejoined(failedOver(null), report))).to.equal('data loss unknown');
     }
   });
 
   it('stays unknown if commits are acknowledged before they are flushed', () => {
     const after = (mode: string): string =>
       summary(rejoined(failedOver(null), { losslessTerm: 1 }, committing(mode)));
-    expect([after('off'), after('local')]).to.deep.equal(['loss unknown', 'nothing lost']);
+    expect([after('off'), after('local')]).to.deep.equal(['data loss unknown', 'no data lost']);
   });
 
   it('takes the WAL of another standby as a lower bound, and counts it once', () => {
     const state = lossMeasured(failedOver(null), 'pg3', { ...divergence, bytes: 100 }, at);
-    expect(summary(state)).to.equal('loss unknown (at least 100 B)');
+    expect(summary(state)).to.equal('data loss unknown (at least 100 B)');
     expect(summary(rejoined(state, { divergence }))).to.equal('224 B lost');
   });
 
@@ -101,20 +103,20 @@ describe('the data loss of a failover', () => {
     const first = promoting(electing(pair.state!), 'pg2', null);
     const state = finished(promoting(electing(first), 'pg3', 'synchronous'));
     expect(state.lastChange).to.deep.include({ loss: 'unknown', terms: [1, 2] });
-    expect(summary(rejoined(state, { losslessTerm: 1 }))).to.equal('nothing lost');
+    expect(summary(rejoined(state, { losslessTerm: 1 }))).to.equal('no data lost');
   });
 
   it('is not resolved by evidence about the previous failover', () => {
     const second = finished(promoting(electing(failedOver(null)), 'pg3', null));
     const state = rejoined(second, { losslessTerm: 1 });
-    expect(summary(state)).to.equal('loss unknown');
+    expect(summary(state)).to.equal('data loss unknown');
     expect(state.losses.map(({ server }) => server)).to.deep.equal(['pg2']);
   });
 
   it('excludes commits that were still waiting for a synchronous standby', () => {
     const state = rejoined(failedOver('synchronous'), { divergence });
-    expect(summary(state)).to.equal('nothing lost');
-    expect(lines(state)).to.match(/^unconfirmed commits discarded in term 1/);
+    expect(summary(state)).to.equal('no data lost');
+    expect(lines(state)).to.match(/^unacknowledged commits discarded in term 1/);
   });
 
   it('is unknown or measured in a record of an earlier release', () => {
@@ -129,7 +131,7 @@ describe('the data loss of a failover', () => {
     };
     const read = (losses: ClusterState['losses']): ClusterState =>
       upgradedRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
-    expect(summary(read([]))).to.equal('loss unknown');
+    expect(summary(read([]))).to.equal('data loss unknown');
     expect(read([]).losses).to.deep.equal(state.losses);
     expect(summary(read([{ ...state.losses[0]!, measured: divergence }]))).to.equal('224 B lost');
   });

@@ -21,7 +21,7 @@ describe('desired objects', () => {
     ]);
   });
 
-  it('gives the network the options that the spec names, and no others', () => {
+  it('sets only the network options in the spec', () => {
     const network = { subnet: '10.0.200.0/24', mtu: 1420, encrypted: true } as const;
     expect(desiredObjects(spec({ network }), surroundings).network.options).to.deep.equal({
       'com.docker.network.driver.mtu': '1420',
@@ -29,18 +29,18 @@ describe('desired objects', () => {
     });
   });
 
-  it('leaves out a server whose node is not known', () => {
+  it('omits a server whose node is unresolved', () => {
     const { services } = desiredObjects(spec(), { ...surroundings, nodeIds: { pg2: 'node2' } });
     expect(services.map(({ server }) => server)).to.deep.equal(['pg2']);
   });
 
-  it('does not depend on who is primary: a change of role replaces no container', () => {
+  it('does not depend on the primary, so a role change replaces no container', () => {
     const before = desiredObjects(spec({ primary: 'pg1' }), surroundings);
     const after = desiredObjects(spec({ primary: 'pg2' }), surroundings);
     expect(after).to.deep.equal(before);
   });
 
-  it('ties a server to its node, its volumes and its port', () => {
+  it('pins a server to its node, volumes and port', () => {
     const { TaskTemplate, EndpointSpec } = serviceSpec();
     expect(TaskTemplate.Placement.Constraints).to.deep.equal(['node.id==node1']);
     expect(TaskTemplate.ContainerSpec['Mounts']).to.deep.include({
@@ -57,8 +57,8 @@ describe('desired objects', () => {
   });
 
   const images = [
-    { name: 'the operator’s own image when the spec names none', image: null, uses: 'pgswarm:dev' },
-    { name: 'the image that the spec names', image: 'mine:1', uses: 'mine:1' },
+    { name: "the operator's image by default", image: null, uses: 'pgswarm:dev' },
+    { name: 'the image in the spec', image: 'mine:1', uses: 'mine:1' },
   ];
   for (const { name, image, uses } of images) {
     it(`uses ${name}`, () => {

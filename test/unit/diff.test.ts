@@ -3,7 +3,7 @@ import { differences } from '../../src/core/swarm/diff';
 import { type ServiceSpecDesired } from '../../src/core/steps';
 import { serviceSpec } from '../support/swarm-objects';
 
-/** Values by path into the service that Docker shows; undefined takes a value away. */
+/** Maps paths in the observed service to new values. An undefined value removes the field. */
 type Edits = Readonly<Record<string, unknown>>;
 
 interface Row {
@@ -21,7 +21,7 @@ const { Env: env, Mounts: mounts } = desired.TaskTemplate.ContainerSpec as {
   Mounts: readonly unknown[];
 };
 
-/** What Docker 20.10 and 26.1 make of a service that is made from `desired`. */
+/** The changes that Docker 20.10 and 26.1 apply to a service created from `desired`. */
 const BY_DOCKER: Edits = {
   [`${CONTAINER}.Isolation`]: 'default',
   [`${CONTAINER}.DNSConfig`]: {},
@@ -37,9 +37,9 @@ const BY_DOCKER: Edits = {
 };
 
 const rows: readonly Row[] = [
-  { name: 'nothing when the service has just been made', edits: {}, expected: [] },
+  { name: 'nothing for a newly created service', edits: {}, expected: [] },
   {
-    name: 'another image',
+    name: 'a different image',
     edits: { [`${CONTAINER}.Image`]: 'pgswarm:old' },
     expected: ['image pgswarm:old → pgswarm:dev'],
   },
@@ -54,12 +54,12 @@ const rows: readonly Row[] = [
     expected: ['replicas 0 → 1'],
   },
   {
-    name: 'a variable that was taken away, and not one that a person has added',
+    name: 'a removed variable, but not one that a user added',
     edits: { [`${CONTAINER}.Env`]: [...env.filter((each) => !each.includes('SERVER')), 'DEBUG=1'] },
     expected: ['env PGSWARM_SERVER missing'],
   },
   {
-    name: 'nothing when the variables are in another order',
+    name: 'nothing when the variables are reordered',
     edits: { [`${CONTAINER}.Env`]: env.toReversed() },
     expected: [],
   },
@@ -69,17 +69,17 @@ const rows: readonly Row[] = [
     expected: ['mount /var/lib/pgswarm/archive missing'],
   },
   {
-    name: 'another volume',
+    name: 'a different volume',
     edits: { [`${CONTAINER}.Mounts.0.Source`]: 'other' },
     expected: ['mount /var/lib/pgswarm/data Source other → pgswarm.orders.pg1.data'],
   },
   {
-    name: 'another node',
+    name: 'a different node',
     edits: { 'TaskTemplate.Placement.Constraints': ['node.id==node7'] },
-    expected: ['constraint node.id==node1 missing', 'constraint node.id==node7 not wanted'],
+    expected: ['constraint node.id==node1 missing', 'constraint node.id==node7 not in the spec'],
   },
   {
-    name: 'another port',
+    name: 'a different port',
     edits: { 'EndpointSpec.Ports.0.PublishedPort': 6000 },
     expected: ['port 5432 PublishedPort 6000 → 5432'],
   },
@@ -89,7 +89,7 @@ const rows: readonly Row[] = [
     expected: ['secret control SecretName pgswarm.orders.control.old → pgswarm.orders.control.c0'],
   },
   {
-    name: 'labels of the service and of the container apart, and no foreign ones',
+    name: 'service and container labels separately, ignoring user labels',
     edits: {
       Labels: { ...desired.Labels, note: 'x', 'dev.pgswarm.server': 'pg9', 'dev.pgswarm.old': '1' },
       [`${CONTAINER}.Labels`]: undefined,
@@ -97,17 +97,17 @@ const rows: readonly Row[] = [
     expected: [
       'container label dev.pgswarm.cluster missing',
       'container label dev.pgswarm.server missing',
-      'label dev.pgswarm.old not wanted',
+      'label dev.pgswarm.old not in the spec',
       'label dev.pgswarm.server pg9 → pg1',
     ],
   },
   {
-    name: 'a network that was taken away, and not one that was added',
+    name: 'a removed network, but not an added one',
     edits: { 'TaskTemplate.Networks.1.Target': 'foreign' },
     expected: ['network pgswarm_control missing'],
   },
   {
-    name: 'nothing of limits, a log driver, mounts and constraints that a person has set',
+    name: 'nothing for user-defined limits, log drivers, mounts and constraints',
     edits: {
       'TaskTemplate.Resources': { Limits: { MemoryBytes: 1 } },
       'TaskTemplate.LogDriver': { Name: 'journald', Options: { tag: 'pg' } },
@@ -118,18 +118,18 @@ const rows: readonly Row[] = [
     expected: [],
   },
   {
-    name: 'the source of a restore that is done',
+    name: 'the source mount of a completed restore',
     edits: { [`${CONTAINER}.Mounts`]: [...mounts, { Target: '/var/lib/pgswarm/source' }] },
-    expected: ['mount /var/lib/pgswarm/source not wanted'],
+    expected: ['mount /var/lib/pgswarm/source not in the spec'],
   },
   {
-    name: 'a shorter time to stop',
+    name: 'a shorter stop grace period',
     edits: { [`${CONTAINER}.StopGracePeriod`]: 10_000_000_000 },
     expected: ['stop grace period 10000000000 → 60000000000'],
   },
 ];
 
-describe('differences of a service', () => {
+describe('service comparison', () => {
   for (const { name, edits, expected } of rows) {
     it(`reports ${name}`, () => {
       const seen = edited(shownByDocker(desired), edits);
@@ -137,7 +137,7 @@ describe('differences of a service', () => {
     });
   }
 
-  it('finds every single value that pgswarm sets, when it is changed', () => {
+  it('detects a change to any value that pgswarm sets', () => {
     const paths = leafPaths(desired).filter(
       (path) => path !== 'Name' && BY_DOCKER[path] === undefined,
     );
@@ -169,7 +169,7 @@ function edited(original: unknown, edits: Edits): unknown {
   return copy;
 }
 
-/** Labels are the only names with dots, and the last step of their path. */
+/** Only label names contain dots, and they are always the last segment of a path. */
 function keysOf(path: string): readonly string[] {
   const [before, label] = path.split('.dev.pgswarm.');
   return [...before!.split('.'), ...(label === undefined ? [] : [`dev.pgswarm.${label}`])];

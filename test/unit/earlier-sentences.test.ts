@@ -1,4 +1,4 @@
-/** Records of the first release say in a sentence what is a code now. */
+/** The first release stored some facts as message text that are now stored as codes. */
 import { expect } from 'chai';
 import { upgradedRecord } from '../../src/core/earlier-records';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
@@ -25,8 +25,8 @@ const isCalledOff = (problem: string | null): boolean | undefined =>
     }) as ClusterState
   ).lastBackup?.isCalledOff;
 
-describe('what an earlier version has written as a sentence', () => {
-  it('is the cause of a change', () => {
+describe('upgrading a record with legacy messages', () => {
+  it('infers the cause of a role change', () => {
     expect(causeOf({ reason: 'it cannot run: no memory' })).to.equal('unusable');
     expect(causeOf({ reason: 'its lease is over' })).to.equal(undefined);
     const turn = { reason: 'pg1 has its turn: max_connections is to take effect' };
@@ -34,13 +34,13 @@ describe('what an earlier version has written as a sentence', () => {
     expect(causeOf({ reason: 'its lease is over', cause: 'unusable' })).to.equal('unusable');
   });
 
-  it('is whether a backup was called off', () => {
+  it('infers whether a backup was cancelled', () => {
     expect(isCalledOff('called off by ada')).to.equal(true);
     expect(isCalledOff('no room')).to.equal(undefined);
     expect(isCalledOff(null)).to.equal(undefined);
   });
 
-  it('is nothing in a record without changes and backups', () => {
+  it('leaves a record without role changes or backups unchanged', () => {
     const plain: ClusterState = { ...state, change: null, lastBackup: null };
     expect(upgradedRecord('pgswarm.orders.state', plain)).to.deep.equal(plain);
   });

@@ -1,4 +1,7 @@
-/** Endpoints come when there is data, one after the other, and never in the way of the servers. */
+/**
+ * Endpoints are created after initialization and updated one at a time, without blocking the
+ * servers.
+ */
 import { expect } from 'chai';
 import { decide, RULES } from '../../src/core/decide';
 import { type Situation } from '../../src/core/situation';
@@ -21,7 +24,7 @@ const ENDPOINTS = [
   'pgswarm-orders-pg2_rw',
 ];
 
-/** The service as it would be after somebody has edited it. */
+/** Simulates a manual edit of the service. */
 const edited = (name: string, change: (spec: string) => string): Situation =>
   withSwarm(with_, {
     services: services.map((service) =>
@@ -37,43 +40,43 @@ const CASES: readonly {
   readonly rule: string;
   readonly because?: RegExp;
 }[] = [
-  { name: 'one on each node for each port', situation: with_, rule: 'steady' },
+  { name: 'one endpoint exists per node and port', situation: with_, rule: 'steady' },
   {
-    name: 'a server of an earlier version',
+    name: 'a server runs an earlier version',
     situation: withReport(with_, 'pg2', { protocol: 3 }),
     rule: 'endpoint-too-old',
-    because: /^pg2 has the image of an earlier version.*pgswarm upgrade orders$/,
+    because: /^pg2 runs an earlier version.*pgswarm upgrade orders$/,
   },
   {
-    name: 'without a network for applications',
+    name: 'the application network is missing',
     situation: withSwarm(with_, {
       networks: networks.filter(({ name }) => name !== 'pgswarm-orders_apps'),
     }),
     rule: 'endpoint-network-create',
   },
   {
-    name: 'without their secret',
+    name: 'the secret is missing',
     situation: withSwarm(with_, {
       secrets: secrets.filter(({ name }) => !name.startsWith('pgswarm.orders.endpoint.')),
     }),
     rule: 'endpoint-secret-create',
   },
   {
-    name: 'one that was removed by hand',
+    name: 'a service was removed manually',
     situation: withSwarm(with_, {
       services: services.filter(({ name }) => name !== 'pgswarm-orders-pg2_rw'),
     }),
     rule: 'endpoint-create',
-    because: /^pgswarm-orders-pg2_rw does not exist$/,
+    because: /^missing endpoint services: pgswarm-orders-pg2_rw$/,
   },
   {
-    name: 'another port in the file',
+    name: 'the port changed',
     situation: withSpec(with_, { endpoint: { ...endpoint, port: 6000 } }),
     rule: 'endpoint-update',
-    because: /^pgswarm-orders-pg1_rw differs: port 5432 PublishedPort 6432 → 6000$/,
+    because: /^pgswarm-orders-pg1_rw differs from the spec: port 5432 PublishedPort 6432 → 6000$/,
   },
   {
-    name: 'one that does not run',
+    name: 'an endpoint is not running',
     situation: withSwarm(with_, {
       tasks: tasks.map((task) =>
         task.service === 'pgswarm-orders-pg1_rw'
@@ -82,16 +85,16 @@ const CASES: readonly {
       ),
     }),
     rule: 'endpoint-waits',
-    because: /^pgswarm-orders-pg1_rw does not run: port is already allocated$/,
+    because: /^pgswarm-orders-pg1_rw is not running: port is already allocated$/,
   },
   {
     name: 'a node that does not exist',
     situation: withSpec(with_, { endpoint: { ...endpoint, nodes: [{ hostname: 'edge9' }] } }),
     rule: 'endpoint-node-unresolved',
-    because: /^No node of the Swarm has the host name edge9/,
+    because: /^No Swarm node has the host name edge9/,
   },
   {
-    name: 'none any more in the file',
+    name: 'the endpoint was removed from the spec',
     situation: { ...with_, record: running().record },
     rule: 'service-remove',
   },
@@ -111,7 +114,7 @@ describe('endpoints', () => {
     expect(ids.filter((id) => !CASES.some(({ rule }) => rule === id))).to.deep.equal([]);
   });
 
-  it('are made after the first primary, and are gone again when the file has none', () => {
+  it('are created after the first primary and removed when no longer declared', () => {
     const names = (situation: Situation): readonly string[] =>
       situation.observation
         .swarm!.services.map(({ name }) => name)
@@ -123,7 +126,7 @@ describe('endpoints', () => {
     expect(decide(without).rule).to.equal('steady');
   });
 
-  it('are not restarted for another list of servers while one of it is left', () => {
+  it('are not restarted while their server list contains a current server', () => {
     const pg3 = { name: 'pg3', node: { hostname: 'n3' }, port: 5432 };
     const servers = [...with_.record.spec.servers, pg3];
     const grown = settle(withSpec(with_, { servers })).situation;

@@ -1,6 +1,7 @@
 /**
- * Goal: a primary is replaced exactly when it is lost and harmless, and by nobody who lacks
- * something. Method: a healthy trio under leases with one thing changed, and the rule that decides.
+ * Checks that a primary is replaced only when it has failed and can no longer write, and only by an
+ * eligible standby. Each case modifies a healthy three-server cluster and names the rule that must
+ * decide.
  */
 import { expect } from 'chai';
 import { assignmentFor } from '../../src/core/assignment';
@@ -51,7 +52,7 @@ const OVER: readonly Grant[] = [{ taskId: 't1', endsAtMs: NOW_MS - 1 }];
 const trio = granted(withReport(running(automatic), 'pg1', { taskId: 't1' }), LEASED);
 const sync = { wanted: { number: 1, names: ['pg2', 'pg3'] }, barrier: null };
 const synchronous = withState(trio, { sync: { ...sync, guaranteed: sync.wanted } });
-/** The connections to a primary that is gone have ended. */
+/** Disconnects both standbys from the primary. */
 const unstreamed = (situation: Situation): Situation =>
   ['pg2', 'pg3'].reduce((before, server) => {
     const { postgres } = before.observation.reports[server]!.report;
@@ -64,7 +65,7 @@ const streaming = (situation: Situation, server: string): Situation => {
 };
 const silent = unstreamed(withReport(trio, 'pg1', null));
 const lost = granted(silent, OVER);
-/** After `failover-begin`. */
+/** The cluster after `failover-begin` has been applied. */
 const electing = afterRecord(lost);
 const callId = electing.state!.change!.id;
 const task = (state: string): TaskSeen => ({
@@ -77,7 +78,7 @@ const task = (state: string): TaskSeen => ({
   createdAt: '',
 });
 
-/** Its PostgreSQL is stopped, a second after it was told to run. */
+/** PostgreSQL is still stopped one second after the primary received its assignment. */
 function justTold(situation: Situation, problem: Problem | null): Situation {
   const postgres = stoppedReport('in production');
   const stopped = withReport(situation, 'pg1', { postgres, problem });
@@ -103,7 +104,7 @@ const withRoom = (situation: Situation, server: string, freeBytes: number): Situ
 const FULL: VolumeSpace = { sizeBytes: 1e9, freeBytes: 5e7, fullInMs: null, stage: 'full' };
 const far = { receivedLsn: '0/9000000', replayedLsn: '0/9000000' };
 const near = { receivedLsn: '0/3000100', replayedLsn: '0/3000100' };
-/** The old primary is back, and stopped as the failover told it. */
+/** The old primary reports again and has stopped as the failover instructed. */
 const returned = (situation: Situation, endLsn: string): Situation => {
   const { report } = trio.observation.reports['pg1']!;
   const obeys = { ...report.obeys!, task: 'stop', rollCall: callId, contract: null } as const;
@@ -133,7 +134,7 @@ const override = {
   at: '2026-01-01T00:00:00.000Z',
 };
 
-/** Long enough that nobody is waited for who may only be slow. */
+/** Advances past the wait for slow standbys. */
 const later = (situation: Situation): Situation => ({
   ...situation,
   observation: { ...situation.observation, phaseSinceMs: NOW_MS - 5000 },
@@ -142,7 +143,7 @@ const confirming = (situation: Situation, contract: Contract): Situation => {
   const { obeys } = situation.observation.reports['pg1']!.report;
   return withReport(situation, 'pg1', { obeys: { ...obeys!, contract } });
 };
-/** The primary goes on without a leader only while all of its peers promise. */
+/** Makes the primary require a promise from every peer. */
 const needingAll = (situation: Situation): Situation =>
   withState(situation, { contract: { ttlMs: 5000, peers: ['pg2', 'pg3'] } });
 
@@ -158,71 +159,72 @@ const CRASH: Interruption = {
 };
 
 const CASES: readonly Case[] = [
-  { name: 'all is well', situation: trio, rule: 'steady' },
+  { name: 'healthy cluster', situation: trio, rule: 'steady' },
 
   // ── lost, or not ──
-  { name: 'silent, and its lease is running', situation: silent, rule: 'primary-silent' },
-  { name: 'silent, and its lease is over', situation: lost, rule: 'failover-begin' },
+  { name: 'unreachable primary with a valid lease', situation: silent, rule: 'primary-silent' },
+  { name: 'unreachable primary with an expired lease', situation: lost, rule: 'failover-begin' },
   {
-    name: 'silent, its lease is over, and every peer has promised to wait',
+    name: 'expired lease, but every peer has an active promise',
     situation: ['pg2', 'pg3'].reduce(
       (now, server) => withReport(now, server, { promiseLeftMs: 3000 }),
       lost,
     ),
     rule: 'failover-in-doubt',
-    because: /^pg1 may go on .* without an answer of pg2 and pg3; if pg1 is dead: /,
+    because:
+      /^pg1 may still be accepting writes .* a response from pg2 and pg3; if pg1 is certainly down, /,
   },
   {
-    name: 'silent, its lease is over, and one peer is free: the primary can do without that one',
+    name: 'expired lease, one active promise, and the primary may skip a peer',
     situation: withReport(lost, 'pg2', { promiseLeftMs: 3000 }),
     rule: 'failover-in-doubt',
-    because: /without an answer of pg2;/,
+    because: /requires a response from pg2;/,
   },
   {
-    name: 'the same where the primary needs every promise: it cannot have all of them',
+    name: 'expired lease, one active promise, and the primary needs both',
     situation: needingAll(withReport(lost, 'pg2', { promiseLeftMs: 3000 })),
     rule: 'failover-begin',
   },
   {
-    name: 'silent, its lease is over, and one peer is silent, too',
+    name: 'expired lease and an unreachable peer',
     situation: withReport(lost, 'pg3', null),
     rule: 'failover-in-doubt',
-    because: /without an answer of pg3;/,
+    because: /requires a response from pg3;/,
   },
   {
-    name: 'the same, and its container has ended: promises are of no use to it',
+    name: "expired lease and an unreachable peer, but the primary's container has exited",
     situation: withReport(withSwarm(lost, { tasks: [task('failed')] }), 'pg3', null),
     rule: 'failover-begin',
   },
   {
-    name: 'a person asks for another primary, and a roll call would prove nothing',
+    name: 'promotion requested while a peer is unreachable',
     situation: withState(withReport(lost, 'pg3', null), { request: request() }),
     rule: 'failover-in-doubt',
   },
   {
-    name: 'the same, and he vouches that the primary is dead',
+    name: 'promotion requested with --primary-is-dead while a peer is unreachable',
     situation: withState(withReport(lost, 'pg3', null), {
       request: request({ primaryIsDead: true }),
     }),
     rule: 'failover-begin',
   },
   {
-    name: 'silent, but perhaps without a lease',
+    name: 'unreachable primary that may not require a lease',
     situation: withState(lost, { contract: null }),
     rule: 'primary-silent',
   },
   {
-    name: 'silent, its lease is over, failover is manual',
+    name: 'expired lease in manual failover mode',
     situation: withSpec(lost, { failover: { ...automatic.failover, mode: 'manual' } }),
     rule: 'contract-narrow',
   },
   {
-    name: 'its lease is over, and the failover is to wait longer',
+    name: 'expired lease within failover.delay',
     situation: withSpec(lost, { failover: { ...automatic.failover, delayMs: 5000 } }),
     rule: 'primary-silent',
   },
   {
-    name: 'silent, its lease is over, and the leader is new',
+    name: 'expired lease just after an operator takeover',
     situation: {
       ...lost,
       observation: { ...lost.observation, leadingSinceMs: NOW_MS - 1000 },
@@ -230,41 +232,41 @@ const CASES: readonly Case[] = [
     rule: 'primary-silent',
   },
   {
-    name: 'kept stopped by a person',
+    name: 'fenced primary',
     situation: withState(lost, { fenced: ['pg1'] }),
     rule: 'primary-fenced',
   },
   {
-    name: 'its container has ended, by Swarm’s word, before the lease is over',
+    name: 'container exit reported before the lease expires',
     situation: withSwarm(silent, { tasks: [task('failed')] }),
     rule: 'failover-begin',
-    because: /container has ended/,
+    because: /container exited/,
   },
   {
-    name: 'its container is said to have ended, and it is connected to the leader',
+    name: 'container exit reported, but the primary is still connected',
     situation: granted(withSwarm(silent, { tasks: [task('failed')] }), [
       { ...LEASED[0]!, isConnected: true },
     ]),
     rule: 'primary-silent',
   },
   {
-    name: 'its container is said to have ended, and a standby streams from it',
+    name: 'container exit reported, but a standby is still streaming',
     situation: withSwarm(streaming(silent, 'pg3'), { tasks: [task('failed')] }),
     rule: 'primary-silent',
   },
   {
-    name: 'its container is said to have ended, and its lease is over, whoever seems to stream',
+    name: 'container exit reported and lease expired, although a standby appears to stream',
     situation: granted(withSwarm(streaming(silent, 'pg3'), { tasks: [task('failed')] }), OVER),
     rule: 'failover-begin',
-    because: /lease is over/,
+    because: /lease expired/,
   },
   {
-    name: 'its container is said to be ending',
+    name: 'container still shutting down',
     situation: withSwarm(silent, { tasks: [task('running')] }),
     rule: 'primary-silent',
   },
   {
-    name: 'its container has ended, but another one may hold a lease, too',
+    name: 'container exited, but another container may hold a lease',
     situation: granted(withSwarm(silent, { tasks: [task('failed')] }), [
       ...LEASED,
       { taskId: null, endsAtMs: NOW_MS + 1000 },
@@ -272,7 +274,7 @@ const CASES: readonly Case[] = [
     rule: 'primary-silent',
   },
   {
-    name: 'its container has ended, and a new one reports',
+    name: 'container exited and its replacement is reporting',
     situation: withReport(withSwarm(trio, { tasks: [task('failed')] }), 'pg1', {
       taskId: 't2',
       postgres: { state: 'starting', recoveryBytes: null },
@@ -280,7 +282,7 @@ const CASES: readonly Case[] = [
     rule: 'primary-silent',
   },
   {
-    name: 'it recovers from a crash, for long, and every commit is elsewhere',
+    name: 'long crash recovery with synchronous replication',
     situation: withReport(synchronous, 'pg1', {
       postgres: { state: 'starting', recoveryBytes: 4 * 1024 ** 3 },
     }),
@@ -288,27 +290,27 @@ const CASES: readonly Case[] = [
     because: /crash recovery/,
   },
   {
-    name: 'it recovers from a crash, for long, and what it has may be nowhere else',
+    name: 'long crash recovery with asynchronous replication',
     situation: withReport(trio, 'pg1', {
       postgres: { state: 'starting', recoveryBytes: 4 * 1024 ** 3 },
     }),
     rule: 'primary-silent',
   },
   {
-    name: 'it recovers from a crash, for a moment',
+    name: 'short crash recovery',
     situation: withReport(synchronous, 'pg1', {
       postgres: { state: 'starting', recoveryBytes: 1024 ** 2 },
     }),
     rule: 'primary-silent',
   },
   {
-    name: 'it cannot be started, for long',
+    name: 'primary persistently fails to start',
     situation: withReport(trio, 'pg1', { postgres: stoppedReport('in production') }),
     rule: 'failover-begin',
     because: /cannot run/,
   },
   {
-    name: 'the same, while restarts wait for another server',
+    name: 'primary fails to start while another server is due to restart',
     situation: withState(
       withReport(trio, 'pg1', { postgres: stoppedReport('in production') }),
       restarting(['pg3', 'pg1']),
@@ -316,7 +318,7 @@ const CASES: readonly Case[] = [
     rule: 'failover-begin',
   },
   {
-    name: 'the same in its own restart, and it says why it does not start',
+    name: 'primary reports a startup failure during its own restart',
     situation: withState(
       withReport(trio, 'pg1', {
         postgres: stoppedReport('shut down'),
@@ -329,7 +331,7 @@ const CASES: readonly Case[] = [
     because: /cannot run: no memory/,
   },
   {
-    name: 'it is stopped for its own restart',
+    name: 'primary stopped for a planned restart',
     situation: withState(
       withReport(trio, 'pg1', { postgres: stoppedReport('shut down'), restartedFor: 'r' }),
       restarting(['pg1']),
@@ -337,22 +339,22 @@ const CASES: readonly Case[] = [
     rule: 'restart-waits',
   },
   {
-    name: 'it is back after a long silence, and has just been told to start',
+    name: 'primary has just returned and received its assignment',
     situation: justTold(trio, null),
     rule: 'primary-silent',
   },
   {
-    name: 'it has just found no room to start, and every commit is elsewhere',
+    name: 'full volume prevents startup, with synchronous replication',
     situation: justTold(synchronous, { reason: 'DataVolumeFull', message: 'no room' }),
     rule: 'failover-begin',
   },
   {
-    name: 'it has just found no room to start, and what it has may be nowhere else',
+    name: 'full volume prevents startup, with asynchronous replication',
     situation: justTold(trio, { reason: 'DataVolumeFull', message: 'no room' }),
     rule: 'primary-silent',
   },
   {
-    name: 'nobody else is heard of',
+    name: 'no standby is reporting',
     situation: withReport(
       withReport(withSwarm(silent, { tasks: [task('failed')] }), 'pg2', null),
       'pg3',
@@ -363,43 +365,43 @@ const CASES: readonly Case[] = [
 
   // ── the roll call ──
   {
-    name: 'the lease is over, nobody has answered the roll call',
+    name: 'no standby has answered the roll call',
     situation: electing,
     rule: 'failover-await',
-    because: /pg2: it has not answered the roll call/,
+    because: /pg2: the server has not reported its WAL position/,
   },
   {
-    name: 'one has answered, the other is about to',
+    name: 'one of two standbys has answered',
     situation: answering(electing, 'pg2'),
     rule: 'failover-await',
   },
-  { name: 'all have answered', situation: answered, rule: 'failover-promote' },
+  { name: 'all standbys have answered', situation: answered, rule: 'failover-promote' },
   {
-    name: 'one has answered, and the other is gone, with whose promise the primary could go on',
+    name: 'an unreachable standby could be extending the lease',
     situation: later(withReport(answered, 'pg3', null)),
     rule: 'failover-await',
     because:
-      /without an answer of pg3; if pg1 is dead: pgswarm promote orders SERVER --primary-is-dead/,
+      /a response from pg3; if pg1 is certainly down, run: pgswarm promote orders SERVER --primary-is-dead/,
   },
   {
-    name: 'the same where the primary needs every promise',
+    name: 'a standby is unreachable, but the primary needs every promise',
     situation: needingAll(later(withReport(answered, 'pg3', null))),
     rule: 'failover-promote',
   },
   {
-    name: 'one has answered, the other is gone, and the container of the primary has ended',
+    name: "a standby is unreachable, but the primary's container has exited",
     situation: withSwarm(later(withReport(answered, 'pg3', null)), { tasks: [task('failed')] }),
     rule: 'failover-promote',
   },
   {
-    name: 'one has answered, the other is gone, and a person vouches that the primary is dead',
+    name: 'a standby is unreachable, but a user confirms that the primary is dead',
     situation: withState(later(withReport(answered, 'pg3', null)), {
       request: request({ primaryIsDead: true }),
     }),
     rule: 'failover-promote',
   },
   {
-    name: 'one has answered, and the other one is kept stopped, which answers before its promise is over',
+    name: 'a fenced standby answers before its promise expires',
     situation: later(
       withReport(answered, 'pg3', {
         obeys: { ...answered.observation.reports['pg3']!.report.obeys!, task: 'stop' },
@@ -408,30 +410,30 @@ const CASES: readonly Case[] = [
       }),
     ),
     rule: 'failover-await',
-    because: /without an answer of pg3/,
+    because: /requires a response from pg3/,
   },
   {
-    name: 'the only other one has answered, and goes on streaming, as earlier versions do',
+    name: 'the only standby answers but keeps streaming, as earlier versions do',
     situation: withReport(streaming(answering(electing, 'pg2'), 'pg2'), 'pg3', null),
     rule: 'failover-await',
-    because: /pg2: it still streams from the old primary/,
+    because: /pg2: the standby is still streaming from the old primary/,
   },
   {
-    name: 'one has everything, and the other one still reads its own WAL',
+    name: 'a synchronous standby is still replaying local WAL',
     situation: answering(withState(answered, { sync: synchronous.state!.sync }), 'pg3', {
       receivedLsn: null,
     }),
     rule: 'failover-await',
-    because: /pg3: it has been started again and still reads its own WAL/,
+    because: /pg3: the standby is replaying local WAL after a restart/,
   },
   {
-    name: 'the furthest is promoted',
+    name: 'the most advanced standby wins',
     situation: answering(answered, 'pg3', far),
     rule: 'failover-promote',
     because: /pg3 has received/,
   },
   {
-    name: 'of equals, the one that the user prefers',
+    name: 'priority breaks a tie',
     situation: withSpec(answered, {
       failover: { ...automatic.failover, priorities: { pg3: 200 } },
     }),
@@ -439,39 +441,39 @@ const CASES: readonly Case[] = [
     because: /pg3 has received/,
   },
   {
-    name: 'the old primary could write when they were asked, and still can',
+    name: 'the old primary can still write',
     situation: granted(withHarmless(answered, null), LEASED),
     rule: 'failover-await',
     because: /may still accept writes/,
   },
   {
-    name: 'the old primary could write when they were asked, and its lease is over now',
+    name: 'the lease expired after the roll call began',
     situation: withHarmless(answered, null),
     rule: 'failover-count-again',
-    because: /every lease of pg1 is over/,
+    because: /the lease of pg1 has expired/,
   },
   {
-    name: 'a lease has not ended yet, but the old primary has stopped as it was told',
+    name: 'the old primary confirmed its shutdown before the lease expired',
     situation: granted(returned(withHarmless(answered, null), '0/3000000'), LEASED),
     rule: 'failover-count-again',
     because: /pg1 has stopped/,
   },
   {
-    name: 'both have promised, and do not answer before that is over',
+    name: 'both standbys are waiting for their promises to expire',
     situation: ['pg2', 'pg3'].reduce(
       (now, server) => withReport(now, server, { promiseLeftMs: 3000 }),
       electing,
     ),
     rule: 'failover-await',
-    because: /pg3: it has promised/,
+    because: /pg3: .* extended the primary's lease/,
   },
   {
-    name: 'the old primary is back with what nobody else has',
+    name: 'the old primary returns with unreplicated WAL',
     situation: returned(answered, '0/A000000'),
     rule: 'failover-undo',
   },
   {
-    name: 'a primary that could not run is back, and those who could take over are gone',
+    name: 'an unusable primary returns and no candidate is reachable',
     situation: ['pg2', 'pg3'].reduce(
       (now, server) => withReport(now, server, null),
       withState(returned(answered, '0/3000000'), {
@@ -481,19 +483,19 @@ const CASES: readonly Case[] = [
     rule: 'failover-undo',
   },
   {
-    name: 'the old primary is back with a little more than the best standby',
+    name: 'the old primary returns slightly ahead of the best standby',
     situation: returned(answered, '0/3000100'),
     rule: 'failover-undo',
   },
   {
-    name: 'one that could not run gives way, whatever it has',
+    name: 'an unusable primary is replaced even if it is ahead',
     situation: withState(returned(answered, '0/3000100'), {
       change: { ...answered.state!.change!, cause: 'unusable' },
     }),
     rule: 'failover-promote',
   },
   {
-    name: 'the old primary is back, and who should take over waits for it to run',
+    name: 'the old primary returns and the candidates cannot start without it',
     situation: ['pg2', 'pg3'].reduce<Situation>(
       (now, server) => withReport(now, server, { postgres: stoppedReport('shut down') }),
       returned(answered, '0/3000000'),
@@ -501,7 +503,7 @@ const CASES: readonly Case[] = [
     rule: 'failover-undo',
   },
   {
-    name: 'the old primary is back, and who should take over never gets ready',
+    name: 'the old primary returns and the candidates never finish starting',
     situation: ['pg2', 'pg3'].reduce<Situation>(
       (now, server) =>
         withReport(now, server, { postgres: { state: 'starting', recoveryBytes: null } }),
@@ -516,15 +518,15 @@ const CASES: readonly Case[] = [
     rule: 'failover-undo',
   },
   {
-    name: 'all are too far behind what the primary had written',
+    name: 'all standbys exceed the lag limit',
     situation: withState(answered, {
       change: { ...answered.state!.change!, knownLsn: '0/9000000' },
     }),
     rule: 'failover-no-candidate',
-    because: /pg2: it is .* behind what the primary had written/,
+    because: /pg2: the standby is .* behind the primary/,
   },
   {
-    name: 'all are too far behind, and a person accepts it',
+    name: 'all standbys exceed the lag limit and a user accepts the loss',
     situation: withState(answered, {
       change: { ...answered.state!.change!, knownLsn: '0/9000000' },
       request: request({ acceptsLoss: true }),
@@ -533,7 +535,7 @@ const CASES: readonly Case[] = [
     because: /pg2 has received/,
   },
   {
-    name: 'commits may be on one of two, and only one has answered',
+    name: 'the synchronous quorum is not met',
     situation: withReport(
       withState(answered, { sync: { ...sync, guaranteed: sync.wanted } }),
       'pg3',
@@ -543,7 +545,7 @@ const CASES: readonly Case[] = [
     because: /pg3/,
   },
   {
-    name: 'commits are to be synchronous, and nothing is guaranteed yet',
+    name: 'synchronous replication is not guaranteed yet',
     situation: withState(answered, { sync: { ...sync, guaranteed: null } }),
     rule: 'failover-no-candidate',
   },
@@ -558,21 +560,21 @@ const CASES: readonly Case[] = [
     because: /pg3 has received/,
   },
   {
-    name: 'no one is on the timeline of the primary',
+    name: "no standby is on the primary's timeline",
     situation: withState(answered, { timeline: 5 }),
     rule: 'failover-no-candidate',
-    because: /on timeline 1, the primary was on 5/,
+    because: /on timeline 1, but the primary's timeline is 5/,
   },
   {
-    name: 'the new primary dies before it was promoted',
+    name: 'the new primary fails during promotion',
     situation: granted(withReport(afterRecord(answered), 'pg2', null), OVER),
     rule: 'failover-begin',
-    because: /pg2 is lost/,
+    because: /pg2 is unavailable/,
   },
 
   // ── by hand ──
   {
-    name: 'a person vouches for the death of a primary without a lease',
+    name: 'a user confirms that a primary without a lease is dead',
     situation: withState(
       withSpec(silent, { failover: { ...automatic.failover, mode: 'manual' } }),
       {
@@ -581,10 +583,10 @@ const CASES: readonly Case[] = [
       },
     ),
     rule: 'failover-begin',
-    because: /asked for/,
+    because: /a user requested/,
   },
   {
-    name: 'another primary than the declared one',
+    name: 'the primary differs from the declared primary',
     situation: withState(withSpec(trio, { primary: 'pg2' }), {
       override: { ...override, declared: 'pg2', to: 'pg1' },
     }),
@@ -592,20 +594,20 @@ const CASES: readonly Case[] = [
     because: /primary: pg1.*pgswarm promote orders pg2/,
   },
   {
-    name: 'the spec names yet another primary',
+    name: 'the spec declares a third server as primary',
     situation: withState(withSpec(trio, { primary: 'pg3' }), {
       override: { ...override, declared: 'pg2', to: 'pg1' },
     }),
     rule: 'override-over',
   },
   {
-    name: 'the spec names the new primary, so that the old one can be asked for later',
+    name: 'the spec adopts the new primary',
     situation: withState(trio, { override: { ...override, declared: 'pg2', to: 'pg1' } }),
     rule: 'override-over',
     because: /pg1 is primary, as declared/,
   },
   {
-    name: 'the spec named yet another primary before',
+    name: 'the override was cleared after a third server was declared primary',
     situation: afterRecord(
       withState(withSpec(trio, { primary: 'pg3' }), {
         override: { ...override, declared: 'pg2', to: 'pg1' },
@@ -630,25 +632,25 @@ const CASES: readonly Case[] = [
     because: /failback/,
   },
   {
-    name: 'the container of the primary is to end',
+    name: "the primary's container is shutting down",
     situation: withReport(trio, 'pg1', { isLeaving: true }),
     rule: 'switchover-begin',
-    because: /is to end/,
+    because: /is shutting down/,
   },
   {
-    name: 'the primary has no room to write, and a standby has',
+    name: "the primary's volume is full and a standby has disk space",
     situation: withRoom(withRoom(trio, 'pg1', 1024), 'pg3', 1024 ** 3),
     rule: 'switchover-begin',
     because: /pg3 .* the data volume of pg1 is full/,
   },
   {
-    name: 'the primary refuses writes for lack of room, and a standby has some',
+    name: 'the primary is read-only for lack of disk space and a standby has enough',
     situation: withReport(withRoom(trio, 'pg3', 1024 ** 3), 'pg1', { dataVolume: FULL }),
     rule: 'switchover-begin',
     because: /pg3 .* the data volume of pg1 is full/,
   },
   {
-    name: 'the same, and the standby will soon be as full',
+    name: 'the primary is read-only and the standby is also low on disk space',
     situation: withReport(
       withReport(withRoom(trio, 'pg3', 1024 ** 3), 'pg1', { dataVolume: FULL }),
       'pg3',
@@ -657,16 +659,16 @@ const CASES: readonly Case[] = [
     rule: 'volume-full',
   },
   {
-    name: 'nobody has room to write',
+    name: 'all data volumes are full',
     situation: THREE.reduce((now, server) => withRoom(now, server, 1024), trio),
     rule: 'volume-full',
     because: /data on n1 is full \(1kB left\)/,
   },
   {
-    name: 'a person asks for another primary',
+    name: 'a user requests a different primary',
     situation: withState(trio, { request: request({ to: 'pg3' }) }),
     rule: 'switchover-begin',
-    because: /pg3 .* asked for by ada/,
+    because: /pg3 .* requested by ada/,
   },
   {
     name: 'paused while the primary is lost',
@@ -677,28 +679,28 @@ const CASES: readonly Case[] = [
 
   // ── what the record relies on ──
   {
-    name: 'a peer is not in the spec any more, and the primary has all of them promise',
+    name: 'a peer is removed while the primary needs every promise',
     situation: withSpec(needingAll(trio), { servers: automatic.servers.slice(0, 2) }),
     rule: 'contract-narrow',
   },
   {
-    name: 'a peer is not in the spec any more, and the primary may skip one: it is told first',
+    name: 'a peer is removed and the primary must first stop skipping peers',
     situation: withSpec(trio, { servers: automatic.servers.slice(0, 2) }),
     rule: 'steady',
   },
   {
-    name: 'the same, and it has confirmed that it needs them all',
+    name: 'a peer is removed and the primary has stopped skipping peers',
     situation: withSpec(confirming(trio, { ttlMs: 5000, peers: ['pg2', 'pg3'] }), {
       servers: automatic.servers.slice(0, 2),
     }),
     rule: 'contract-widen',
-    because: /the peers pg2$/,
+    because: /failover candidates: pg2\)$/,
   },
   {
-    name: 'there are two peers, of which the primary is to skip one',
+    name: 'skipping is enabled once there are two peers',
     situation: needingAll(trio),
     rule: 'contract-narrow',
-    because: /\(1 may be missing\)$/,
+    because: /of which 1 may be unreachable\)$/,
   },
   {
     name: 'the primary has confirmed another peer',
@@ -715,12 +717,12 @@ const CASES: readonly Case[] = [
     rule: 'steady',
   },
   {
-    name: 'a timeline that is not on record',
+    name: 'the timeline is not recorded yet',
     situation: withState(trio, { timeline: null }),
     rule: 'record-timeline',
   },
   {
-    name: 'a server has counted a loss',
+    name: 'a server has measured a loss',
     situation: withReport(trio, 'pg2', {
       divergence: {
         term: 1,
@@ -744,7 +746,7 @@ const CASES: readonly Case[] = [
     because: /^PostgreSQL on pg2 ended by itself/,
   },
   {
-    name: 'a crash that the history has already',
+    name: 'a crash is already recorded',
     situation: withReport(withState(trio, { interruptions: { pg2: CRASH.id } }), 'pg2', {
       interruptions: [CRASH],
     }),
@@ -752,7 +754,7 @@ const CASES: readonly Case[] = [
   },
 ];
 
-/** The rules that this file is about. */
+/** The ID prefixes of the rules that this file covers. */
 const SUBJECT = [
   'volume-full',
   'failover-',
@@ -779,7 +781,7 @@ describe('failover', () => {
     expect(missing).to.deep.equal([]);
   });
 
-  it('grants nothing and stops the old primary from the first write on', () => {
+  it('stops the old primary and starts the roll call with the first write', () => {
     const view = viewOf(electing, electing.state!);
     const tasks = view.servers.map((server) => assignmentFor(view, server));
     expect(tasks.map(({ task: { kind } }) => kind)).to.deep.equal(['stop', 'standby', 'standby']);
@@ -799,11 +801,12 @@ describe('failover', () => {
     expect(state!.override).to.deep.include({ declared: 'pg1', to: 'pg2', number: 1 });
   });
 
-  // Seen in the lab: a node came back, Raft elected anew for 20 s, and Swarm replaced the container of the
-  // old primary. It had not streamed yet, but its missing promise stopped the new primary, a healthy one.
-  describe('an old primary on its way back', () => {
+  // Regression test: a node returned, the Raft election took 20 s, and Swarm replaced the old
+  // primary's container. That server had not streamed yet, but its missing promise stopped the
+  // healthy new primary.
+  describe('a rejoining old primary', () => {
     const peers = (...names: string[]) => ({ ttlMs: 5000, peers: names });
-    /** What pg1, the new primary, was told, and whether pg2 streams from it. */
+    /** Sets the peers known to the new primary pg1, and whether pg2 streams from it. */
     const failedOver = (told: readonly string[], isStreaming: boolean): Situation => {
       const { report } = trio.observation.reports['pg1']!;
       const obeys = { ...report.obeys!, contract: peers(...told) };
@@ -821,11 +824,11 @@ describe('failover', () => {
       expect(peersOf(failedOver(['pg3'], true))).to.deep.equal(['pg2', 'pg3']);
     });
 
-    it('stays a peer once the primary knows it, whatever becomes of its stream', () => {
+    it('remains a peer once the primary knows it, even if streaming stops', () => {
       expect(peersOf(failedOver(['pg2', 'pg3'], false))).to.deep.equal(['pg2', 'pg3']);
     });
 
-    it('takes over only when a person vouches for the primary’s death', () => {
+    it('is promoted only if a user confirms that the primary is dead', () => {
       const alone = withReport(withReport(failedOver(['pg3'], false), 'pg1', null), 'pg3', null);
       const fitWhen = (primaryIsDead: boolean): readonly string[] => {
         const asked = withState(alone, { request: request({ acceptsLoss: true, primaryIsDead }) });
@@ -836,8 +839,8 @@ describe('failover', () => {
     });
   });
 
-  // Whoever files a wish waits for it and takes it back, unless he is cut off in between.
-  describe('a wish for another primary', () => {
+  // The CLI normally withdraws an unfulfilled request, but it may be disconnected first.
+  describe('a promotion request', () => {
     const TERMS = { acceptsLoss: true, primaryIsDead: true };
     const at = new Date(Date.parse(trio.now) - 61_000).toISOString();
     const byHand = (changes: Partial<PromotionRequest>): Situation =>
@@ -845,20 +848,20 @@ describe('failover', () => {
     const bothAnswer = (situation: Situation): Situation =>
       answering(answering(situation, 'pg2'), 'pg3');
 
-    it('is granted with the name, so that another one can follow a new primary that dies', () => {
+    it('is cleared when the new primary is recorded, so that another failover can follow', () => {
       const named = afterRecord(bothAnswer(byHand(TERMS)));
       expect(named.state).to.deep.include({ primary: 'pg2', request: null });
       expect(decide(granted(withReport(named, 'pg2', null), OVER)).rule).to.equal('failover-begin');
     });
 
-    it('answers for the primary of its time only', () => {
+    it('loses its force flags when the primary changes', () => {
       const furthest = answering(bothAnswer(byHand({ primaryIsDead: true })), 'pg3', far);
       const named = afterRecord(furthest);
       expect(named.state).to.deep.include({ primary: 'pg3', request: request() });
     });
 
     for (const terms of [{}, { acceptsLoss: true }, TERMS]) {
-      it(`is refused when the old primary goes on, whatever was accepted: ${JSON.stringify(terms)}`, () => {
+      it(`is rejected if the old primary recovers: ${JSON.stringify(terms)}`, () => {
         const back = returned(bothAnswer(byHand(terms)), '0/3000100');
         expect(decide(back).rule).to.equal('failover-undo');
         const after = afterRecord(back);
@@ -868,7 +871,7 @@ describe('failover', () => {
       });
     }
 
-    it('is granted when the old primary reports, and cannot run', () => {
+    it('succeeds if the old primary is reporting but cannot start', () => {
       const problem = { reason: 'StartFailed', message: 'no checkpoint record' };
       const broken = withReport(unstreamed(trio), 'pg1', {
         postgres: stoppedReport('in production'),
@@ -879,7 +882,7 @@ describe('failover', () => {
       expect(decide(back).rule).to.equal('failover-promote');
     });
 
-    describe('while a person keeps the primary stopped', () => {
+    describe('while the primary is fenced', () => {
       const { report } = trio.observation.reports['pg1']!;
       const kept = withReport(
         withState(unstreamed(trio), { fenced: ['pg1'], contract: null }),
@@ -895,26 +898,26 @@ describe('failover', () => {
         return withHarmless(returned(bothAnswer(begun), endLsn), 'pg1 has stopped');
       };
 
-      it('is granted to a standby that has everything', () => {
+      it('succeeds for a standby that has all WAL', () => {
         expect(decide(kept).rule).to.equal('primary-fenced');
         expect(decide(asked({}, '0/3000000')).rule).to.equal('failover-promote');
       });
 
-      it('is refused where that would lose something, unless that is accepted', () => {
+      it('is rejected if it would lose data, unless the loss is accepted', () => {
         const refused = decide(asked({}, '0/3000100'));
         expect(refused.rule).to.equal('failover-undo');
-        expect(refused.because).to.equal('pg1 is kept stopped, and stays the primary');
+        expect(refused.because).to.equal('pg1 is fenced and remains the primary');
         expect(decide(afterRecord(asked({}, '0/3000100'))).rule).to.equal('primary-fenced');
         expect(decide(asked({ acceptsLoss: true }, '0/3000100')).rule).to.equal('failover-promote');
       });
     });
 
     for (const [name, terms, isOver] of [
-      ['its death', { primaryIsDead: true }, true],
-      ['a loss, long ago', { acceptsLoss: true, at }, true],
-      ['a loss, just now', { acceptsLoss: true, at: trio.now }, false],
+      ['--primary-is-dead', { primaryIsDead: true }, true],
+      ['an old --accept-data-loss', { acceptsLoss: true, at }, true],
+      ['a recent --accept-data-loss', { acceptsLoss: true, at: trio.now }, false],
     ] as const) {
-      it(`${isOver ? 'loses' : 'keeps'} its terms when the primary lives: ${name}`, () => {
+      it(`${isOver ? 'drops' : 'keeps'} ${name} if the primary is running`, () => {
         const asked = withState(trio, { request: request({ to: 'pg3', ...terms }) });
         expect(decide(asked).rule).to.equal(isOver ? 'promotion-terms-over' : 'switchover-begin');
         if (!isOver) return;
@@ -924,22 +927,22 @@ describe('failover', () => {
     }
   });
 
-  it('says of every server why it would not take over', () => {
+  it('explains why each server is ineligible', () => {
     const situation = withReport(withState(trio, { fenced: ['pg3'] }), 'pg2', { isLeaving: true });
     const { fit, rejected } = judgeCandidates(viewOf(situation, situation.state!));
     expect(fit).to.deep.equal([]);
     expect(rejected.map(({ server, because }) => `${server}: ${because}`)).to.deep.equal([
-      'pg2: its container is being stopped',
-      'pg3: it is kept stopped by `pgswarm fence`',
+      "pg2: the server's container is shutting down",
+      'pg3: the server is fenced by `pgswarm fence`',
     ]);
   });
 
-  it('never promotes one that has replayed what its primary never wrote, however far it is', () => {
+  it('never promotes a standby with stray WAL, regardless of its LSN', () => {
     const furthest = withReport(answering(answered, 'pg2', far), 'pg2', { strayLsn: '0/3000060' });
     const { fit, rejected } = judgeCandidates(viewOf(furthest, furthest.state!));
     expect(fit.map(({ server }) => server.name)).to.deep.equal(['pg3']);
     expect(rejected[0]?.because).to.equal(
-      'from 0/3000060 on it has replayed WAL that its primary never wrote',
+      'the standby replayed WAL that its primary never wrote, starting at 0/3000060',
     );
   });
 });

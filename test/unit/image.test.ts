@@ -1,4 +1,4 @@
-/** Goal: an upgraded operator restarts nobody, and the servers get its image when a person says so. */
+/** Upgrading the operator must not restart any server. Servers adopt the new image on request. */
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { isInWindow, isSameImage } from '../../src/core/swarm/image';
@@ -9,7 +9,7 @@ import { running, settle, withReport, withSpec, withState, withSwarm } from '../
 
 const NEWER = 'registry.example.com/pgswarm:2';
 const pair = running();
-/** Another operator leads it now. */
+/** The same cluster, led by an operator with a newer image. */
 const upgraded: Situation = { ...pair, image: NEWER };
 
 const imagesOf = ({ observation }: Situation): readonly unknown[] =>
@@ -25,8 +25,8 @@ function rulesUntilSteady(situation: Situation): { rules: string[]; situation: S
   return { rules, situation: settled.situation };
 }
 
-describe('the image of the servers', () => {
-  it('stays when the operator has another one, and status says what there is', () => {
+describe('the server image', () => {
+  it('is kept after an operator upgrade, which the status shows as available', () => {
     const { rules, situation } = rulesUntilSteady(upgraded);
     expect(rules).to.deep.equal(['steady']);
     expect(imagesOf(situation)).to.deep.equal(['pgswarm:test', 'pgswarm:test']);
@@ -34,7 +34,7 @@ describe('the image of the servers', () => {
     expect(status).to.include({ phase: 'Ready', image: 'pgswarm:test', upgrade: NEWER });
   });
 
-  it('stays with a record of an earlier version, which does not name it', () => {
+  it('is kept if a record from an earlier version does not include it', () => {
     const { image: _, ...state } = pair.state!;
     const { rules, situation } = rulesUntilSteady({ ...upgraded, state });
     expect(rules).to.deep.equal(['record-image', 'steady']);
@@ -42,21 +42,21 @@ describe('the image of the servers', () => {
     expect(imagesOf(situation)).to.deep.equal(['pgswarm:test', 'pgswarm:test']);
   });
 
-  it('stays after an operator of an earlier version has led, which gives its own to everybody', () => {
+  it('is dropped from the record after an earlier operator has rolled out its own image', () => {
     const { state } = withState(pair, { image: NEWER, imageEpoch: 1, leaderEpoch: 2 });
     expect(takenOver(state!, 3)).to.include({ leaderEpoch: 3 }).and.not.have.property('image');
     const heeded = { ...state!, imageEpoch: 2 };
     expect(takenOver(heeded, 3)).to.include({ image: NEWER, imageEpoch: 3 });
   });
 
-  it('comes to nobody before a new leader has heard them', () => {
+  it('is not rolled out before a new leading operator has received reports', () => {
     const { observation, nowMs } = upgraded;
     const unheard = { ...observation, reports: {}, leadingSinceMs: nowMs - 100 };
     const situation = withState({ ...upgraded, observation: unheard }, { image: NEWER });
     expect(decide(situation).rule).to.not.equal('service-update');
   });
 
-  it('does not come to a primary that is only not heard', () => {
+  it('is not rolled out to a running primary that is not reporting', () => {
     const silent = withReport(withReport(upgraded, 'pg1', null), 'pg2', null);
     const tasks = ['pg1', 'pg2'].map((name) => ({
       ...{ id: name, service: `pgswarm-orders-${name}`, nodeId: 'id-n1', error: null },
@@ -76,7 +76,7 @@ describe('the image of the servers', () => {
     expect(decide(withSwarm(situation, { services: updated })).rule).to.not.equal('service-update');
   });
 
-  it('comes to one server after the other when a person says so', () => {
+  it('is rolled out to one server at a time on request', () => {
     const { rules, situation } = rulesUntilSteady(withState(upgraded, { image: NEWER }));
     expect(rules.filter((rule) => rule === 'service-update')).to.have.length(2);
     expect(imagesOf(situation)).to.deep.equal([NEWER, NEWER]);
@@ -85,7 +85,7 @@ describe('the image of the servers', () => {
     expect(status).to.include({ image: NEWER }).and.not.have.property('upgrade');
   });
 
-  it('is that of the file, if the file names one', () => {
+  it('is taken from the cluster file if specified', () => {
     const declared = withSpec(upgraded, { image: 'mine:17' });
     const { situation } = rulesUntilSteady(declared);
     expect(imagesOf(situation)).to.deep.equal(['mine:17', 'mine:17']);
@@ -93,7 +93,7 @@ describe('the image of the servers', () => {
     expect(status).to.include({ image: 'mine:17' }).and.not.have.property('upgrade');
   });
 
-  it('is the same with the digest that a registry has answered', () => {
+  it('matches the same name pinned to a digest', () => {
     expect(isSameImage('pgswarm:1', 'pgswarm:1@sha256:0a')).to.equal(true);
     expect(isSameImage('pgswarm:1@sha256:0a', 'pgswarm:1')).to.equal(true);
     expect(isSameImage('pgswarm:1@sha256:0a', 'pgswarm:1@sha256:0b')).to.equal(false);
@@ -101,8 +101,8 @@ describe('the image of the servers', () => {
   });
 });
 
-describe('the window for an upgrade', () => {
-  // Sundays at three in Berlin, which is one in UTC in summer.
+describe('the update window', () => {
+  // The window opens on Sundays at 03:00 in Berlin, which is 01:00 UTC in summer.
   const window = { schedule: '0 3 * * 0', timeZone: 'Europe/Berlin', forMs: 2 * 3_600_000 };
   for (const [now, isOpen] of [
     ['2026-07-05T00:59:59.000Z', false],

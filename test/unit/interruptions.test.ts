@@ -17,8 +17,8 @@ function noted(state: ClusterState, at: string, ...found: readonly Interruption[
 const messagesOf = ({ events }: ClusterState): readonly string[] =>
   events.map(({ message }) => message);
 
-describe('ends of PostgreSQL that nobody had asked for', () => {
-  it('are noted once each, whatever is reported again', () => {
+describe('unexpected PostgreSQL interruptions', () => {
+  it('are recorded once even if reported repeatedly', () => {
     const once = noted(begun, '2026-12-19T10:00:00.000Z', stop('a.1'), stop('a.2', 'crashed'));
     const twice = noted(once, '2026-12-19T10:00:02.000Z', stop('a.1'), stop('a.2', 'crashed'));
     expect(messagesOf(twice)).to.deep.equal([
@@ -27,13 +27,13 @@ describe('ends of PostgreSQL that nobody had asked for', () => {
     ]);
   });
 
-  it('are all new of a server that has forgotten those that are known', () => {
+  it('are all new if the report omits the last recorded one', () => {
     const state = noted(begun, '2026-12-19T10:00:00.000Z', stop('a.1'));
     expect(newInterruptions(state, 'pg1', [stop('b.1'), stop('b.2')])).to.have.length(2);
     expect(newInterruptions(state, 'pg2', [stop('a.1')])).to.have.length(1);
   });
 
-  it('are one event with a count while the same happens again and again', () => {
+  it('are merged into one event with a count when they repeat', () => {
     let state = noted(begun, '2026-12-19T10:00:00.000Z', stop('a.0', 'crashed'));
     for (let minute = 10; minute < 59; minute += 1) {
       state = noted(state, `2026-12-19T10:${minute}:00.000Z`, stop(`a.${minute}`));
@@ -46,7 +46,7 @@ describe('ends of PostgreSQL that nobody had asked for', () => {
     expect(messagesOf(later).at(-1)).to.equal('PostgreSQL on pg1 was stopped');
   });
 
-  it('leave the history within its bound', () => {
+  it('do not exceed the event limit', () => {
     const found = Array.from({ length: INTERRUPTIONS_MAX }, (_, n) => stop(`a.${n}`, `${n}`));
     let state = begun;
     for (let boot = 0; boot < EVENTS_MAX; boot += 1) {

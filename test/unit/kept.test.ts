@@ -11,17 +11,17 @@ import { serviceSpec } from '../support/swarm-objects';
 
 interface Released {
   readonly document: unknown;
-  /** As it has stored it. */
+  /** The spec as that release stored it. */
   readonly spec: Spec;
   readonly objects: DesiredObjects;
 }
 
-/** What version 0.1.0 made of its examples. */
+/** The specs and objects that version 0.1.0 generated from its examples. */
 const RELEASED = JSON.parse(
   readFileSync(join(__dirname, '../golden/release/0.1.0.json'), 'utf8'),
 ) as Readonly<Record<string, Released>>;
 
-describe('a cluster that an earlier version has made', () => {
+describe('a cluster created by an earlier version', () => {
   for (const [file, { document, spec: stored, objects }] of Object.entries(RELEASED)) {
     const around = {
       ...{ uid: 'uid', image: 'pgswarm:0.1.0', first: null },
@@ -29,7 +29,7 @@ describe('a cluster that an earlier version has made', () => {
       fingerprints: { control: 'c', replication: 'r', owner: 'o', endpoint: 'e' },
     };
 
-    it(`goes on without a restart: ${file}`, () => {
+    it(`keeps running without a restart: ${file}`, () => {
       expect(desiredObjects(stored, around)).to.deep.equal(objects);
       for (const { spec } of objects.services) expect(differences(spec, spec)).to.deep.equal([]);
     });
@@ -44,7 +44,7 @@ describe('a cluster that an earlier version has made', () => {
 const container = (spec: ServiceSpecDesired): Readonly<Record<string, unknown>> =>
   spec.TaskTemplate.ContainerSpec;
 
-/** With what `docker service update` can add, and what Docker adds by itself. */
+/** Adds typical `docker service update` changes and Docker's own defaults. */
 function edited(spec: ServiceSpecDesired): ServiceSpecDesired {
   const { TaskTemplate: template } = spec;
   const { Env, Mounts } = template.ContainerSpec as { Env: string[]; Mounts: unknown[] };
@@ -76,8 +76,8 @@ const FROM_SPEC = {
   logging: { driver: 'json-file', options: { 'max-size': '1m' } },
 };
 
-describe('what a person has set of a service', () => {
-  it('stays when it is updated', () => {
+describe('user-defined service settings', () => {
+  it('are preserved by an update', () => {
     const before = edited(serviceSpec());
     const after = keepTheirs(serviceSpec({ image: 'new:1' }), before);
     expect(container(after)['Image']).to.equal('new:1');
@@ -86,14 +86,14 @@ describe('what a person has set of a service', () => {
       ...before,
       TaskTemplate: {
         ...template,
-        // Of the old image.
+        // The platforms are dropped because they belong to the old image.
         Placement: { Constraints: Placement.Constraints },
         ContainerSpec: { ...container(before), Image: 'new:1' },
       },
     });
   });
 
-  it('goes where it contradicts the spec, or is a remnant of pgswarm’s', () => {
+  it('are removed if they conflict with the spec or were left by pgswarm', () => {
     const own = serviceSpec();
     const before = edited(own);
     const seen = {
@@ -117,7 +117,7 @@ describe('what a person has set of a service', () => {
     expect(container(after)).to.deep.equal(container(own));
   });
 
-  it('gives way to the spec, and what came from the spec goes with it', () => {
+  it('are overridden by the spec, and removed when the spec drops them', () => {
     const wanted = serviceSpec(FROM_SPEC);
     const after = keepTheirs(wanted, edited(serviceSpec()));
     expect(differences(wanted, after)).to.deep.equal([]);
@@ -126,7 +126,7 @@ describe('what a person has set of a service', () => {
       Reservations: { NanoCPUs: 0, MemoryBytes: 0 },
     });
     expect(differences(serviceSpec(), after)).to.deep.equal([
-      'label dev.pgswarm.from-spec not wanted',
+      'label dev.pgswarm.from-spec not in the spec',
     ]);
     const without = keepTheirs(serviceSpec(), after);
     expect(without.TaskTemplate).not.to.have.any.keys('Resources', 'LogDriver');
@@ -134,7 +134,7 @@ describe('what a person has set of a service', () => {
     expect(differences(serviceSpec(), without)).to.deep.equal([]);
   });
 
-  it('is compared with what the spec names', () => {
+  it('are compared if the spec sets them', () => {
     const wanted = serviceSpec(FROM_SPEC);
     const LogDriver = { Name: 'json-file', Options: { 'max-size': '1m', labels: 'x' } };
     const Resources = { Limits: { MemoryBytes: 5 } };
@@ -142,13 +142,13 @@ describe('what a person has set of a service', () => {
     expect(differences(wanted, { ...wanted, TaskTemplate: template })).to.deep.equal([
       'limit of NanoCPUs missing → 2000000000',
       'limit of memory 5 → 1073741824',
-      'log driver option labels not wanted',
+      'log driver option labels not in the spec',
     ]);
   });
 });
 
-describe('the log of a container', () => {
-  it('is bounded where nobody has chosen', () => {
+describe('container logs', () => {
+  it('are rotated unless a log driver is configured', () => {
     expect(withLogRotation(serviceSpec()).TaskTemplate.LogDriver).to.deep.equal({
       Name: 'json-file',
       Options: { 'max-size': '20m', 'max-file': '5' },

@@ -1,4 +1,4 @@
-/** The way from the keys of one root key to those of another one, and what is in its way. */
+/** Tests the steps of a root key rotation and the conditions that block it. */
 import { expect } from 'chai';
 import { assignmentIn } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
@@ -25,7 +25,7 @@ const withKeys = (situation: Situation, fingerprints: Fingerprints): Situation =
   fingerprints,
 });
 
-/** Ids of the rules that have acted, in order, and what has come of it. */
+/** Returns the IDs of the rules that acted, in order, and the final state. */
 function walk(situation: Situation): {
   readonly rules: readonly string[];
   readonly end: Situation;
@@ -56,10 +56,10 @@ const waiting = settle(
     logins: { web: { number: 1, isOverlapping: true } },
   }),
 ).situation;
-/** Every server has the next keys, and nothing is in the way any more. */
+/** Every server has the next keys, and nothing blocks the rotation. */
 const ready = withState(waiting, { logins: {} });
 
-describe('a change of the root key', () => {
+describe('a root key rotation', () => {
   it('gives every server the next keys, and only then uses them', () => {
     const { rules, end } = both;
     expect(rules.filter((rule) => rule === 'keys-use')).to.have.length(1);
@@ -74,21 +74,21 @@ describe('a change of the root key', () => {
     expect(end.state?.key).to.equal('c2');
   });
 
-  it('gives a new password to every login that pgswarm has made, and to no other one', () => {
+  it('rotates only the passwords that pgswarm generated', () => {
     const login: Login = { number: 1, isOverlapping: true };
     expect(both.end.state?.logins).to.deep.equal({ app: login, web: login });
     const { isPasswordChanged: _, ...unseen } = { ...ready.observation.reports['pg1']!.report };
     const { observation } = ready;
     const reports = { ...observation.reports, pg1: { report: unseen, seenAtMs: ready.nowMs } };
     expect(decide({ ...ready, observation: { ...observation, reports } }).because).to.match(
-      /pg1 has not looked at its roles yet$/,
+      /pg1 has not checked its database roles yet$/,
     );
     const changed = withReport(ready, 'pg1', { isPasswordChanged: true });
     const [step] = decide(changed).steps;
     expect(step?.kind === 'record' ? step.next.logins : null).to.deep.equal({ web: login });
   });
 
-  it('takes the former keys away, from the endpoints first, and their secrets at last', () => {
+  it('removes the old keys from endpoints, then from servers, and finally deletes their secrets', () => {
     const { rules, end } = over;
     expect(rules.indexOf('endpoint-update')).to.be.greaterThan(-1);
     expect(rules.indexOf('endpoint-update')).to.be.lessThan(rules.indexOf('service-update'));
@@ -105,7 +105,7 @@ describe('a change of the root key', () => {
     expect(end.state?.key).to.equal(undefined);
   });
 
-  it('leaves everything as it is under an operator that has only the former key', () => {
+  it('changes nothing if the operator has only the old key', () => {
     const decision = decide(withKeys(both.end, OLD));
     expect(decision.rule).to.equal('keys-unknown');
     expect(decision.steps).to.deep.equal([]);
@@ -114,14 +114,15 @@ describe('a change of the root key', () => {
 
   for (const { name, situation, because } of [
     {
-      name: 'two passwords of a role that work already',
+      name: 'an unfinished password rotation',
       situation: waiting,
-      because: /two passwords of web work: pgswarm password orders web --finish$/,
+      because:
+        /password rotation for web is in progress; run: pgswarm password orders web --finish$/,
     },
     {
-      name: 'a server of an earlier version',
+      name: 'a server that runs an earlier version',
       situation: withReport(waiting, 'pg2', { protocol: 5 }),
-      because: /pg2 runs an earlier version: pgswarm upgrade orders$/,
+      because: /pg2 runs an earlier version; run: pgswarm upgrade orders$/,
     },
   ]) {
     it(`waits for ${name}`, () => {

@@ -1,7 +1,6 @@
 /**
- * Goal: a standby that is delayed on purpose takes part in nothing that a failover or a commit relies
- * on, and is called ready by what it is there for. Method: a healthy trio whose third server is late,
- * beside the same trio with three of a kind.
+ * Checks that neither failover nor commits rely on a delayed standby, and that its readiness
+ * accounts for the delay. The tests compare three-server clusters with and without a delayed pg3.
  */
 import { expect } from 'chai';
 import { assignmentFor } from '../../src/core/assignment';
@@ -41,7 +40,7 @@ const isFit = (situation: Situation, name: string): boolean =>
   judgeCandidates(view(situation)).fit.some(({ server }) => server.name === name);
 const becauseOf = (situation: Situation, name: string): string | undefined =>
   judgeCandidates(view(situation)).rejected.find(({ server }) => server === name)?.because;
-/** Of pg3, as a late one is judged in the status. */
+/** Returns the state that the status shows for pg3. */
 const stateOf = (situation: Situation): string =>
   statusOf(view(situation), decide(situation)).servers.find(({ name }) => name === 'pg3')!.state;
 const isReady = (situation: Situation): boolean =>
@@ -50,13 +49,13 @@ const lateSince = (situation: Situation, agoMs: number): Situation => ({
   ...situation,
   observation: { ...situation.observation, lateSinceMs: { pg3: NOW_MS - agoMs } },
 });
-/** The primary sends to those alone. */
+/** Limits the primary's streaming standbys to those that match the predicate. */
 const withPrimary = (
   situation: Situation,
   isSentTo: (standby: StreamingStandby) => boolean,
 ): Situation => {
   const { postgres } = situation.observation.reports['pg1']!.report;
-  if (postgres.state !== 'primary') throw new Error('pg1 is no primary');
+  if (postgres.state !== 'primary') throw new Error('pg1 is not a primary');
   const standbys = postgres.standbys.filter(isSentTo);
   return withReport(situation, 'pg1', { postgres: { ...postgres, standbys } });
 };
@@ -68,13 +67,13 @@ const asked = (situation: Situation, primaryIsDead: boolean): Situation =>
   });
 
 const KINDS: readonly { readonly name: string; readonly late: LateSpec }[] = [
-  { name: 'fed from the archive', late: SHIPPED },
-  { name: 'delayed', late: DELAYED },
-  { name: 'delayed and fed from the archive', late: BOTH },
+  { name: 'archive replication', late: SHIPPED },
+  { name: 'an apply delay', late: DELAYED },
+  { name: 'an apply delay and archive replication', late: BOTH },
 ];
 
-describe('a standby that is delayed on purpose', () => {
-  it('would be a candidate, a peer and a member of the set if it were not', () => {
+describe('a delayed standby', () => {
+  it('would be a candidate, a peer and a synchronous standby without the delay', () => {
     const plain = trio(null);
     const some = withSpec(plain, {
       replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
@@ -85,15 +84,15 @@ describe('a standby that is delayed on purpose', () => {
   });
 
   for (const { name, late } of KINDS) {
-    describe(`and ${name}`, () => {
+    describe(`with ${name}`, () => {
       const cluster = trio(late);
       const lost = withReport(cluster, 'pg1', null);
 
-      it('is no candidate, and the reason is its own', () => {
+      it('is rejected as a failover candidate because of its delay', () => {
         expect(isFit(lost, 'pg2')).to.equal(true);
         const { rejected } = judgeCandidates(view(lost));
         expect(rejected.map(({ server }) => server)).to.deep.equal(['pg3']);
-        expect(rejected[0]?.because).to.match(/from the archive alone|delayed by 1h on purpose/);
+        expect(rejected[0]?.because).to.match(/only from the archive|delayed by 1h/);
       });
 
       it('gives no promises', () => {
@@ -101,7 +100,7 @@ describe('a standby that is delayed on purpose', () => {
         expect(contractOfNewPrimary(view(cluster), 'pg1')?.peers).to.deep.equal(['pg2']);
       });
 
-      it('is in no synchronous set, not even when there is nobody else', () => {
+      it('is never synchronous, even if no other standby is available', () => {
         const asking = withSpec(cluster, {
           replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
         });
@@ -115,14 +114,14 @@ describe('a standby that is delayed on purpose', () => {
         expect(syncOfNewPrimary(view(alone), 'pg1').wanted?.names).to.deep.equal(['pg2']);
       });
 
-      it('is refused as the target of a switchover, with what to do', () => {
+      it('is rejected as a switchover target, with a hint', () => {
         const seen = view(cluster);
         const obstacle = switchoverObstacle(seen, serverOf(seen, 'pg3'));
         expect(obstacle?.reason).to.equal('TargetLate');
-        expect(obstacle?.because).to.match(/take .* out of the entry of pg3 under spec.servers/);
+        expect(obstacle?.because).to.match(/remove .* from pg3 in spec.servers/);
       });
 
-      it('takes over only when a person accepts the loss and vouches for the primary’s death', () => {
+      it('is promoted only if a user accepts data loss and confirms that the primary is dead', () => {
         expect(isFit(asked(cluster, false), 'pg3')).to.equal(false);
         expect(isFit(asked(cluster, true), 'pg3')).to.equal(true);
         expect(decide(asked(cluster, true)).rule).to.equal('failover-begin');
@@ -133,16 +132,16 @@ describe('a standby that is delayed on purpose', () => {
         expect(taskOf(cluster, 'pg2')).to.deep.include({ kind: 'standby' });
       });
 
-      it('is ready while it gets to where the archive was in time', () => {
+      it('is ready while it replays archived WAL within the allowed time', () => {
         const allowedMs = late.applyDelayMs + 60_000;
         const quiet = unstreamed(cluster);
         expect(isReady(lateSince(quiet, allowedMs))).to.equal(true);
         expect(isReady(lateSince(quiet, allowedMs + 1))).to.equal(false);
         expect(stateOf(lateSince(quiet, allowedMs + 1))).to.equal('behind the archive');
-        expect(decide(lateSince(quiet, allowedMs + 1)).because).to.include('pg3 should have');
+        expect(decide(lateSince(quiet, allowedMs + 1)).because).to.include('pg3 has fallen behind');
       });
 
-      it('takes a backup only when it is named', () => {
+      it('takes a backup only if selected explicitly', () => {
         const alone = withReport(cluster, 'pg2', null);
         const busy = withState(alone, { contract: wantedContract(view(alone)) });
         const takerOf = (server: string | null): string | undefined => {
@@ -157,7 +156,7 @@ describe('a standby that is delayed on purpose', () => {
     });
   }
 
-  it('has a slot on the primary and on the others when it streams, and none when it does not', () => {
+  it('has a replication slot only if it streams', () => {
     const slotsOf = (late: LateSpec): unknown => {
       const task = taskOf(trio(late), 'pg1');
       return task.kind === 'primary' ? task.slots : null;
@@ -167,7 +166,7 @@ describe('a standby that is delayed on purpose', () => {
     expect(taskOf(trio(SHIPPED), 'pg3')).to.have.nested.property('upstream.slot', null);
   });
 
-  it('goes on streaming until no commit can be waiting for it any more', () => {
+  it('keeps streaming until it has left the synchronous sets', () => {
     const wanted = { number: 1, names: ['pg2', 'pg3'] };
     const sync = { wanted, guaranteed: wanted, barrier: null };
     const leaving = withState(trio(SHIPPED), { sync });
@@ -175,7 +174,7 @@ describe('a standby that is delayed on purpose', () => {
     expect(taskOf(leaving, 'pg1')).to.deep.include({ slots: ['pgswarm_pg2', 'pgswarm_pg3'] });
   });
 
-  it('is not late as long as it is primary', () => {
+  it('ignores its delay settings while it is the primary', () => {
     const settingsOf = (situation: Situation): object => {
       const seen = view(situation);
       return assignmentFor(seen, serverOf(seen, 'pg3')).settings;
@@ -184,13 +183,13 @@ describe('a standby that is delayed on purpose', () => {
     expect(settingsOf(withState(trio(BOTH), { primary: 'pg3' }))).to.not.have.property('late');
   });
 
-  it('says so in its state', () => {
-    expect(stateOf(trio(DELAYED))).to.equal('streaming, delayed by 1h on purpose');
+  it('shows its delay in the status', () => {
+    expect(stateOf(trio(DELAYED))).to.equal('streaming, delayed by 1h');
     expect(stateOf(unstreamed(trio(SHIPPED)))).to.equal('from the archive');
-    expect(stateOf(unstreamed(trio(BOTH)))).to.equal('from the archive, delayed by 1h on purpose');
+    expect(stateOf(unstreamed(trio(BOTH)))).to.equal('from the archive, delayed by 1h');
   });
 
-  it('is not promoted where it accepts no connections', () => {
+  it('is not promoted if it accepts no connections', () => {
     const warm = trio({ ...SHIPPED, hotStandby: false });
     const { postgres } = warm.observation.reports['pg3']!.report;
     const unanswering = withReport(asked(warm, true), 'pg3', {

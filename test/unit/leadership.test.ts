@@ -28,57 +28,61 @@ const rows: readonly {
   readonly move: string;
 }[] = [
   { name: 'there is no record', view: { record: null }, move: 'takeOver' },
-  { name: 'another one has just renewed', view: { nowMs: 1_000 }, move: 'follow' },
+  { name: 'another operator has just renewed', view: { nowMs: 1_000 }, move: 'follow' },
   {
-    name: 'the lease is over, but not the margin for drift',
+    name: 'the lease has expired but the drift margin has not',
     view: { nowMs: 6_499 },
     move: 'follow',
   },
   {
-    name: 'the other one has been silent for long enough',
+    name: 'the leader has not renewed in time',
     view: { nowMs: 6_500 },
     move: 'takeOver',
   },
-  { name: 'the other one has released', view: { record: released(byB) }, move: 'takeOver' },
+  { name: 'the leader has resigned', view: { record: released(byB) }, move: 'takeOver' },
   {
-    name: 'the other one has handed it to us',
+    name: 'the leader has handed over to this operator',
     view: { record: released(byB, 'node-a') },
     move: 'takeOver',
   },
   {
-    name: 'the other one has handed it to a third',
+    name: 'the leader has handed over to a third operator',
     view: { record: released(byB, 'node-c'), nowMs: 1_999 },
     move: 'follow',
   },
   {
-    name: 'the third does not come for it',
+    name: 'the designated successor does not take over',
     view: { record: released(byB, 'node-c'), nowMs: 2_000 },
     move: 'takeOver',
   },
-  { name: 'the record is from our own earlier reign', view: { record: byA }, move: 'takeOver' },
-  { name: 'we lead', view: leads({ renewedAtMs: 0 }, 2_000), move: 'renew' },
   {
-    name: 'our renewal is just not too old',
+    name: "the record is from this operator's earlier leadership",
+    view: { record: byA },
+    move: 'takeOver',
+  },
+  { name: 'this operator is the leader', view: leads({ renewedAtMs: 0 }, 2_000), move: 'renew' },
+  {
+    name: 'the last renewal is about to expire',
     view: leads({ renewedAtMs: 0 }, 5_999),
     move: 'renew',
   },
   {
-    name: 'our last renewal is too old',
+    name: 'the last renewal has expired',
     view: leads({ renewedAtMs: 0 }, 6_000),
     move: 'standDown',
   },
   {
-    name: 'another one has taken over from us',
+    name: 'another operator has taken over',
     view: { ...leads({ renewedAtMs: 0 }, 100), record: byB },
     move: 'standDown',
   },
   {
-    name: 'the record is ours, but of another reign',
+    name: 'the record names this operator with a different epoch',
     view: { ...leads({ renewedAtMs: 0, epoch: 2 }, 100) },
     move: 'standDown',
   },
   {
-    name: 'somebody has removed the record',
+    name: 'the record was removed',
     view: { ...leads({ renewedAtMs: 0 }, 100), record: null },
     move: 'standDown',
   },
@@ -91,14 +95,14 @@ describe('leadership', () => {
     });
   }
 
-  it('counts leases of its own reign that it gave up early as running', () => {
+  it('treats the leases that it granted as valid after resigning early', () => {
     const areLeasesOver = (nowMs: number): unknown =>
       decideLeadership(viewWith({ record: byA, ownLeasesEndMs: 5_000, nowMs }));
     expect(areLeasesOver(4_999)).to.include({ kind: 'takeOver', areLeasesOver: false });
     expect(areLeasesOver(5_000)).to.include({ kind: 'takeOver', areLeasesOver: true });
   });
 
-  it('never has two leaders, whatever clocks, delays and pauses do', () => {
+  it('never has two leaders despite clock drift, delays and pauses', () => {
     fc.assert(
       fc.property(
         fc.array(spell, { minLength: 2, maxLength: 12 }),
@@ -113,7 +117,7 @@ describe('leadership', () => {
     );
   });
 
-  it('has a leader soon after the faults are over', () => {
+  it('elects a leader soon after the faults end', () => {
     const faults = fc.array(spell, { maxLength: 6 });
     fc.assert(
       fc.property(faults, drift, drift, (spells, a, b) => {
@@ -141,14 +145,14 @@ const viewWith = (view: Partial<LeadershipView>): LeadershipView => ({
   ...view,
 });
 
-/** A time in which the same things go wrong. */
+/** A period with a constant set of faults. */
 interface Spell {
   readonly forMs: number;
-  /** Who is paused: does nothing, and finds late what had been sent to it. */
+  /** The paused operators, which take no action during the period. */
   readonly silent: readonly string[];
-  /** Until a write arrives at the store; null when it is lost on the way. */
+  /** The latency of a write request; null if the request is lost. */
   readonly requestMs: number | null;
-  /** Until the store's answer arrives; null when it is lost. */
+  /** The latency of the store's response; null if the response is lost. */
   readonly answerMs: number | null;
   /** The leader hands over instead of renewing. */
   readonly handsOver: boolean;
@@ -168,7 +172,7 @@ const spell: fc.Arbitrary<Spell> = fc.record({
   answerMs: delay,
   handsOver: fc.constantFrom(false, false, false, true),
 });
-/** A clock may be 3 % off: far more than any real one, and still within the margin. */
+/** Clocks drift by up to 3%, which is far more than real clocks but within the margin. */
 const drift = fc.double({ min: 0.97, max: 1.03, noNaN: true });
 
 class Candidate {
@@ -197,7 +201,7 @@ class Candidate {
   }
 }
 
-/** A store with one record, true time, and messages that are under way. */
+/** Simulates a store with one record, a global clock and in-flight messages. */
 class World {
   readonly candidates: readonly Candidate[];
   nowMs = 0;
@@ -223,7 +227,7 @@ class World {
     }
   }
 
-  /** Looks, decides, and perhaps sends a write; one at a time, as the real one does. */
+  /** Reads, decides and possibly writes. As in production, only one call is in flight at a time. */
   #turn(me: Candidate, { requestMs, answerMs, handsOver }: Spell): void {
     if (this.nowMs < me.busyUntilMs) return;
     if (me.reign === null) me.see(this.record, this.version, this.nowMs);
@@ -236,7 +240,7 @@ class World {
     if (move.kind === 'standDown') me.reign = null;
     if (move.kind !== 'renew' && move.kind !== 'takeOver') return;
     const isLeaving = handsOver && move.kind === 'renew';
-    // Acting ends before the record says so.
+    // The leader stops acting before it releases the record.
     if (isLeaving) me.reign = null;
     const renewal = (): LeaderRecord => (isLeaving ? released(record!, 'b') : renewed(record!));
     const next = move.kind === 'renew' ? renewal() : takenOver(record, self);

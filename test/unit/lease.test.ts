@@ -13,13 +13,13 @@ import {
 import { HEARTBEAT_MS } from '../../src/core/protocol';
 
 describe('lease', () => {
-  it('shows the sum of a lease that is too short', () => {
+  it('lists the required margins if it is too short', () => {
     expect(checkLease('spec.failover.ttl', 1000)).to.deep.equal([
       {
         path: 'spec.failover.ttl',
         severity: 'error',
         message:
-          'a lease of 1s cannot hold: 2 missed heartbeats 2s + a slow answer 0.6s + stop 0.4s + kill 0.5s + drift 0.1s = 3.6s',
+          'a lease of 1s is too short to cover 2s for 2 missed heartbeats + 0.6s for a slow response + 0.4s for shutdown + 0.5s for forced termination + 0.1s for clock drift = 3.6s',
         hint: 'use 4s or more; the default is 5s',
       },
     ]);
@@ -27,17 +27,17 @@ describe('lease', () => {
 
   for (const { name, ttlMs, findings } of [
     { name: 'nothing', ttlMs: 0, findings: 1 },
-    { name: 'one millisecond too little', ttlMs: 3599, findings: 1 },
-    { name: 'just enough', ttlMs: 3600, findings: 0 },
+    { name: 'just below the minimum', ttlMs: 3599, findings: 1 },
+    { name: 'the minimum', ttlMs: 3600, findings: 0 },
     { name: 'the default', ttlMs: 5000, findings: 0 },
-    { name: 'the most', ttlMs: TTL_MAX_MS, findings: 0 },
-    { name: 'more than the most', ttlMs: TTL_MAX_MS + 1, findings: 1 },
+    { name: 'the maximum', ttlMs: TTL_MAX_MS, findings: 0 },
+    { name: 'just above the maximum', ttlMs: TTL_MAX_MS + 1, findings: 1 },
   ]) {
-    it(`${name}: ${findings === 0 ? 'holds' : 'is found'}`, () =>
+    it(`${name}: ${findings === 0 ? 'valid' : 'invalid'}`, () =>
       expect(checkLease('ttl', ttlMs)).to.have.length(findings));
   }
 
-  it('of the default length begins to stop after 4 s', () => {
+  it('starts the shutdown after 4 s by default', () => {
     expect(leaseTimes(5000)).to.deep.equal({
       stopAtMs: 4000,
       quitAtMs: 4400,
@@ -47,8 +47,8 @@ describe('lease', () => {
     });
   });
 
-  it('that is accepted survives the missed heartbeats, and is over before its end on any clock', () => {
-    // The instance's clock may be slow by what the allowance says, and the leader's exact.
+  it('survives missed heartbeats and stops PostgreSQL before expiry despite clock drift', () => {
+    // Assume that the instance's clock is slow and the operator's clock is exact.
     const slow = 1 - 0.001;
     fc.assert(
       fc.property(fc.integer({ min: 1, max: TTL_MAX_MS }), (ttlMs) => {
@@ -63,7 +63,7 @@ describe('lease', () => {
     );
   });
 
-  it('accepts exactly the lengths that have room for what is needed', () => {
+  it('accepts exactly the durations that cover all margins', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: TTL_MAX_MS }), (ttlMs) => {
         const needed = HEARTBEATS_MISSED_MAX * HEARTBEAT_MS + ANSWER_ROOM_MS;

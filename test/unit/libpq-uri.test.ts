@@ -16,10 +16,10 @@ const readable: readonly {
   readonly text: string;
   readonly is: Partial<LibpqUri>;
 }[] = [
-  { name: 'one host and nothing else', text: 'postgresql://a', is: {} },
+  { name: 'a single host', text: 'postgresql://a', is: {} },
   { name: 'the short scheme', text: 'postgres://a/', is: {} },
   {
-    name: 'as `pgswarm connect` prints it',
+    name: 'the output of `pgswarm connect`',
     text: 'postgresql://app:s3cret@10.1.1.1:5432,10.1.1.2:5433/app?target_session_attrs=read-write&connect_timeout=2',
     is: {
       hosts: [
@@ -57,7 +57,7 @@ const readable: readonly {
     },
   },
   {
-    name: 'percent signs in user, password and database',
+    name: 'percent-encoding in the user, password and database',
     text: 'postgresql://a%40b:p%3Aq%2Fr%25@a/my%20db',
     is: { user: 'a@b', password: 'p:q/r%', database: 'my db' },
   },
@@ -67,20 +67,20 @@ const readable: readonly {
     is: { user: 'u', password: 'p:q' },
   },
   {
-    name: 'a plus, which is no space here, and an equals sign in a value',
+    name: 'a literal plus sign and an equals sign in a value',
     text: 'postgresql://a?application_name=x+y&options=-c%20a=b',
     is: { parameters: { application_name: 'x+y', options: '-c a=b' } },
   },
   {
-    name: 'a timeout of 0, which is none',
+    name: 'a timeout of 0 as unlimited',
     text: 'postgresql://a?connect_timeout=0',
     is: { parameters: { connect_timeout: '0' } },
   },
 ];
 
 const unreadable = [
-  { name: 'another scheme', text: 'mysql://a/b', says: /not a libpq URI/ },
-  { name: 'no host', text: 'postgresql:///app', says: /names its hosts/ },
+  { name: 'an unsupported scheme', text: 'mysql://a/b', says: /not a libpq URI/ },
+  { name: 'a missing host', text: 'postgresql:///app', says: /names its hosts/ },
   { name: 'an empty host among others', text: 'postgresql://a,,b/app', says: /names its hosts/ },
   { name: 'port 0', text: 'postgresql://a:0', says: /no port 0/ },
   { name: 'a port that is too high', text: 'postgresql://a:65536', says: /no port 65536/ },
@@ -89,23 +89,23 @@ const unreadable = [
     text: 'postgresql://a?target_session_attrs=writable',
     says: /target_session_attrs=writable/,
   },
-  { name: 'a timeout in words', text: 'postgresql://a?connect_timeout=soon', says: /soon/ },
+  { name: 'a non-numeric timeout', text: 'postgresql://a?connect_timeout=soon', says: /soon/ },
 ];
 
 describe('libpq URI', () => {
   for (const { name, text, is } of readable) {
-    it(`reads ${name}`, () => {
+    it(`parses ${name}`, () => {
       expect(parseLibpqUri(text)).to.deep.equal({ ...plain, ...is });
     });
   }
 
   for (const { name, text, says } of unreadable) {
-    it(`refuses ${name}`, () => {
+    it(`rejects ${name}`, () => {
       expect(() => parseLibpqUri(text)).to.throw(says);
     });
   }
 
-  it('does not repeat a password when it refuses', () => {
+  it('omits the password from error messages', () => {
     expect(() => parseLibpqUri('app:s3cret@a/b')).to.throw(/^(?!.*s3cret)/);
   });
 });

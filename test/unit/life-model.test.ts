@@ -29,12 +29,12 @@ const point = (name: string, contents: Contents): Point => ({
   },
 });
 
-describe('what a cluster holds', () => {
-  it('has no difference to itself', () => {
+describe('comparing cluster contents', () => {
+  it('finds no difference between equal contents', () => {
     expect(differences(table({ 1: 'a' }), table({ 1: 'a' }))).to.deep.equal([]);
   });
 
-  it('differs by rows that are missing, another one, or there again', () => {
+  it('detects missing, changed and unexpected rows', () => {
     const [complaint, ...others] = differences(
       table({ 1: 'a', 2: 'b' }),
       table({ 2: 'c', 3: 'd' }),
@@ -45,7 +45,7 @@ describe('what a cluster holds', () => {
     );
   });
 
-  it('differs by databases and tables', () => {
+  it('detects missing databases and unexpected tables', () => {
     expect(differences({ ...table({}), d1: EMPTY }, table({}))).to.deep.equal([
       'the database d1 is missing',
     ]);
@@ -54,13 +54,13 @@ describe('what a cluster holds', () => {
     ]);
   });
 
-  it('may lack the rows of an unlogged table, but not some of them', () => {
+  it('allows an unlogged table to be empty, but not partially filled', () => {
     const both = { 1: 'a', 2: 'b' };
     expect(differences(table(both, true), table({}, true))).to.deep.equal([]);
     expect(differences(table(both, true), table({ 1: 'a' }, true))).to.have.length(1);
   });
 
-  it('may be ahead with its sequences where that is PostgreSQL’s way, and never behind', () => {
+  it('optionally allows sequences to be ahead, but never behind', () => {
     const at = (last: number): Contents => ({ app: { ...EMPTY, sequences: { s: last } } });
     const leniency = { mayHaveLaterSequences: true };
     expect(differences(at(5), at(6))).to.have.length(1);
@@ -69,7 +69,7 @@ describe('what a cluster holds', () => {
   });
 });
 
-describe('the model of a life', () => {
+describe('the lifecycle model', () => {
   const [early, late] = [table({ 1: 'a' }), table({ 1: 'a', 2: 'b' })];
   const now = table({ 3: 'c' });
   const model: Model = {
@@ -77,19 +77,19 @@ describe('the model of a life', () => {
     points: [point('p1', early), point('p2', late)],
   };
 
-  it('goes back to what there was before a restore, whichever points were tried', () => {
+  it('returns to the original data on undo, regardless of the targets tried', () => {
     const tried = restoredTo(restoredTo(model, model.points[1]!, true), model.points[0]!, true);
     expect(tried.contents).to.equal(early);
     expect(undone(tried)).to.deep.equal(model);
   });
 
-  it('forgets the points that an accepted restore has left behind', () => {
+  it('discards the restore points after an accepted recovery target', () => {
     const after = accepted(restoredTo(model, model.points[0]!, true));
     expect(after.contents).to.equal(early);
     expect(after.points.map(({ name }) => name)).to.deep.equal(['p1']);
   });
 
-  it('may have transactions that were prepared just after the time of a restore', () => {
+  it('allows transactions that were prepared just after a time-based recovery target', () => {
     const x5: Prepared = { table: 't5', contents: late['app']!.tables['t']! };
     const later: Model = { ...model, prepared: { x5 }, everPrepared: { x5 } };
     const byTime = accepted(restoredTo(later, model.points[0]!, true));
@@ -98,10 +98,10 @@ describe('the model of a life', () => {
     expect(withPrepared(byTime, ['x6'])).to.equal(null);
     const byName = accepted(restoredTo(later, model.points[0]!, false));
     expect(withPrepared(byName, ['x5'])).to.equal(null);
-    expect(withPrepared(later, []), 'one is lost').to.equal(null);
+    expect(withPrepared(later, []), 'a prepared transaction is missing').to.equal(null);
   });
 
-  it('writes the same for the same numbers, and knows what is there then', () => {
+  it('generates deterministic writes and predicts their results', () => {
     for (const name of Object.keys(WRITES) as WriteName[]) {
       const write = () => WRITES[name](late, new Random(4), 9);
       expect(write(), name).to.deep.equal(write());
@@ -112,7 +112,7 @@ describe('the model of a life', () => {
     expect(dropped?.after['app']?.tables).to.deep.equal({});
   });
 
-  it('chooses what is possible, and writes its steps so that they can be read again', () => {
+  it('chooses only valid steps and serializes them reversibly', () => {
     const random = new Random(1);
     const steps = Array.from({ length: 200 }, () => nextStep(model, random));
     const verbs = new Set(steps.map(({ verb }) => verb));

@@ -1,4 +1,4 @@
-/** A dump that is loaded into the primary: begun once, and never by somebody who does not know. */
+/** A dump load must start at most once, even after a restart or a change of primary. */
 import { expect } from 'chai';
 import { assignmentIn } from '../../src/core/assignment';
 import { keptName, type LoadRequest } from '../../src/core/backup/load';
@@ -25,7 +25,7 @@ const working = (state: 'running' | 'done' | 'failed', words: string): Situation
   withReport(begun(), 'pg1', { load: { id: REQUEST.at, state, words } });
 
 describe('loading a dump', () => {
-  it('is begun by the primary, and by nobody else', () => {
+  it('starts only on the primary', () => {
     expect(decide(wanted(running())).rule).to.equal('load-begin');
     expect(begun().state?.load?.begun).to.deep.equal({ server: 'pg1', bootId: 'model' });
     expect(told(begun(), 'pg1')).to.deep.equal(ORDER);
@@ -40,11 +40,11 @@ describe('loading a dump', () => {
     }
   });
 
-  it('says how far it is', () => {
-    const { rule, because } = decide(working('running', 'pg_restore writes it'));
+  it('reports its progress', () => {
+    const { rule, because } = decide(working('running', 'running pg_restore'));
     expect(rule).to.equal('load-waits');
     expect(because).to.equal(
-      'pg1 loads database app from backup 20261121T050000Z: pg_restore writes it',
+      'pg1 is loading database app from backup 20261121T050000Z: running pg_restore',
     );
   });
 
@@ -52,35 +52,35 @@ describe('loading a dump', () => {
     ['done', 'loaded', null],
     ['failed', 'no such role', 'no such role'],
   ] as const) {
-    it(`ends when it is ${state}`, () => {
+    it(`records the result "${state}"`, () => {
       const { state: after } = afterRecord(working(state, words));
       expect(after?.load).to.equal(null);
       expect(after?.lastLoad).to.deep.equal({ id: REQUEST.at, server: 'pg1', problem });
     });
   }
 
-  it('is not begun again by a manager that was started anew: people may have written since', () => {
+  it('is not repeated after an instance manager restart, because clients may have written since', () => {
     const anew = withReport(begun(), 'pg1', { bootId: 'another', load: null });
     expect(told(anew, 'pg1')).to.equal(null);
     const { lastLoad } = afterRecord(anew).state!;
     expect(lastLoad?.problem).to.match(
-      /started anew; how far it got is not known: .*pgswarm_kept_20261121t180000000z, that is what it was before/,
+      /restarted; the load may be incomplete, .*pgswarm_kept_20261121t180000000z exists, it contains the original data/,
     );
   });
 
-  it('is not begun again by another primary', () => {
+  it('is not repeated by a new primary', () => {
     const situation = withState(begun(), { primary: 'pg2' });
     expect(told(situation, 'pg1')).to.equal(null);
     expect(told(situation, 'pg2')).to.equal(null);
-    expect(afterRecord(situation).state?.lastLoad?.problem).to.include('not the primary any more');
+    expect(afterRecord(situation).state?.lastLoad?.problem).to.include('no longer the primary');
   });
 
-  it('is not ended by silence', () => {
+  it('does not end when the primary stops reporting', () => {
     const silent = withReport(begun(), 'pg1', null);
     expect(decide(silent).findings.map(({ rule }) => rule)).to.not.include('load-end');
   });
 
-  it('keeps what is replaced under a name that PostgreSQL can have', () => {
+  it('keeps the replaced database under a valid PostgreSQL name', () => {
     expect(keptName(REQUEST.at)).to.match(/^[a-z0-9_]{1,63}$/);
   });
 });

@@ -1,4 +1,7 @@
-/** What a subscriber has confirmed and then lost is missing for good: that is found out, and never forgotten. */
+/**
+ * Changes that a subscriber confirmed and then lost are never resent, so the loss must be detected
+ * and recorded.
+ */
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { type Divergence, type Report } from '../../src/core/protocol';
@@ -29,23 +32,23 @@ const estimated: Loss = {
   ...{ term: 1, server: 'pg2', at: AT, estimatedBytes: 4000, measured: null },
   subscriptions: [OID],
 };
-/** pg2 is back and has counted; pg1 follows another PostgreSQL. */
+/** pg2 has rejoined and measured its divergence, and pg1 subscribes to an external publisher. */
 const back = (found: Divergence): typeof pair =>
   withReport(withReport(pair, 'pg1', { logical }), 'pg2', { divergence: found });
 const entered = (situation: typeof pair): Loss | undefined =>
   afterRecord(situation).state?.losses.at(-1);
 
 describe('changes that a subscriber has lost', () => {
-  it('are entered with what a failover has lost', () => {
+  it('are recorded with the data loss of a failover', () => {
     expect(entered(back(divergence))).to.deep.include({ subscriptions: [OID] });
   });
 
-  it('are those of the time of the failover, also once a new copy has taken their place', () => {
+  it('refer to the subscriptions at the time of the failover, even if those were recreated', () => {
     const known = withState(back(divergence), { losses: [{ ...estimated, subscriptions: [7] }] });
     expect(entered(known)).to.deep.include({ subscriptions: [7], measured: divergence });
   });
 
-  it('are none where no transaction was lost, or commits wait for a standby', () => {
+  it('are not recorded if no transaction was lost or replication was synchronous', () => {
     const nothing = withState(back({ ...divergence, transactions: 0 }), { losses: [estimated] });
     expect(entered(nothing)?.measured?.transactions).to.equal(0);
     expect(entered(nothing)).not.to.have.property('subscriptions');
@@ -58,13 +61,13 @@ describe('changes that a subscriber has lost', () => {
     const told = (state: Partial<ClusterState>): readonly number[] =>
       confirmedTooMuch({ ...view, primary, state: { ...view.state, ...state } }, 1, [primary]);
     expect(told({})).to.deep.equal([]);
-    // No standby was there to wait for.
+    // No synchronous standby was available.
     const lastChange = { ...view.state.lastChange!, isUnguarded: true } as const;
     expect(told({ lastChange })).to.deep.equal([OID]);
     expect(told({ restoredTerms: [1] })).to.deep.equal([OID]);
   });
 
-  it('are possible where no standby was guaranteed to have each commit, or a person has accepted a loss', () => {
+  it('are possible without a synchronous guarantee or after a user accepts data loss', () => {
     const state = pair.state!;
     const guaranteed = { number: 1, mode: 'any', names: ['pg2'] } as const;
     const sync = { wanted: guaranteed, guaranteed, barrier: null };
@@ -82,7 +85,7 @@ describe('changes that a subscriber has lost', () => {
     expect(isUnguarded({ sync, request })).to.equal(true);
   });
 
-  it('are told in the status', () => {
+  it('are shown in the status', () => {
     const after = withState(withReport(pair, 'pg1', { logical }), { losses: [estimated] });
     const { subscriptions } = statusOf(viewOf(after, after.state!), decide(after));
     expect(subscriptions?.[0]).to.include({ name: 'sales', lacksSince: AT });

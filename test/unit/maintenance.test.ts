@@ -19,7 +19,7 @@ const RESTART = { id: 'r1', servers: ['pg2', 'pg1'] } as const;
 const asked = withState(pair, { restart: RESTART });
 const last = withState(pair, { restart: { id: 'r1', servers: ['pg1'] } });
 
-/** What the first rule that matches says, and the record that it writes. */
+/** Returns the outcome of the first matching rule. */
 function judge(situation: Situation): (Outcome & { readonly rule: string }) | null {
   const view = viewOf(situation, situation.state!);
   for (const { id, evaluate } of maintenanceRules) {
@@ -38,7 +38,7 @@ const three = running({
   servers: [...pair.record.spec.servers, { name: 'pg3', node: { hostname: 'n3' }, port: 5432 }],
 });
 const RECLONES = { pg2: { id: 'c2', by: 'ada' }, pg3: { id: 'c3', by: 'ada' } };
-/** Both standbys are to be cloned again. */
+/** A reclone has been requested for both standbys. */
 const copied = withReport(
   withReport(withState(three, { reclones: RECLONES }), 'pg2', { protocol: PROTOCOL }),
   'pg3',
@@ -53,17 +53,17 @@ interface Row {
   readonly situation: Situation;
   readonly rule: string | null;
   readonly because?: RegExp;
-  /** Those that are still to be restarted, when the rule writes. */
+  /** The servers that remain to be restarted, if the rule updates the state. */
   readonly left?: readonly string[] | null;
 }
 
 const rows: readonly Row[] = [
-  { name: 'nothing that was asked for', situation: pair, rule: null },
+  { name: 'a cluster without requests', situation: pair, rule: null },
   {
-    name: 'a standby that is told to restart',
+    name: 'a standby with a pending restart',
     situation: asked,
     rule: 'restart-waits',
-    because: /^pg2 is told to restart PostgreSQL; then pg1$/,
+    because: /^waiting for pg2 to restart PostgreSQL; remaining servers: pg1$/,
   },
   {
     name: 'a standby that was restarted for an earlier request',
@@ -71,96 +71,96 @@ const rows: readonly Row[] = [
     rule: 'restart-waits',
   },
   {
-    name: 'a standby that is silent',
+    name: 'an unresponsive standby',
     situation: withReport(asked, 'pg2', null),
     rule: 'restart-waits',
-    because: /^pg2 does not answer; then pg1$/,
+    because: /^pg2 is not responding; remaining servers: pg1$/,
   },
   {
-    name: 'a standby that does not come up again',
+    name: 'a standby that is still starting',
     situation: withReport(asked, 'pg2', {
       ...done,
       postgres: { state: 'starting', recoveryBytes: null },
     }),
     rule: 'restart-waits',
-    because: /^PostgreSQL on pg2 is starting; then pg1$/,
+    because: /^PostgreSQL on pg2 is starting; remaining servers: pg1$/,
   },
   {
-    name: 'a standby with a problem, in its words',
+    name: 'a standby that reports a problem',
     situation: withReport(asked, 'pg2', {
       problem: { reason: 'StartFailed', message: 'out of shared memory' },
     }),
     rule: 'restart-waits',
-    because: /^pg2: out of shared memory; then pg1$/,
+    because: /^pg2: out of shared memory; remaining servers: pg1$/,
   },
   {
-    name: 'a standby that is up and does not stream yet, though the primary still says so',
+    name: "a restarted standby that is streaming only according to the primary's stale report",
     situation: withReport(asked, 'pg2', {
       ...done,
       postgres: { ...standby, receiver: null } as never,
     }),
     rule: 'restart-waits',
-    because: /^pg2 has been restarted, and does not stream yet; then pg1$/,
+    because: /^pg2 has restarted but is not streaming yet; remaining servers: pg1$/,
   },
   {
     name: 'a standby that streams again',
     situation: withReport(asked, 'pg2', done),
     rule: 'restart-next',
-    because: /^pg2 has been restarted and streams again; pg1 is next$/,
+    because: /^pg2 has restarted and is streaming; pg1 is next$/,
     left: ['pg1'],
   },
   {
-    name: 'a standby that was taken out of the spec meanwhile',
+    name: 'a standby that was removed from the spec',
     situation: withSpec(asked, { servers: pair.record.spec.servers.slice(0, 1) }),
     rule: 'restart-next',
-    because: /^pg2 is not in the spec any more; pg1 is next$/,
+    because: /^pg2 is no longer in the spec; pg1 is next$/,
     left: ['pg1'],
   },
   {
-    name: 'the primary, last of all',
+    name: 'the primary as the last server',
     situation: last,
     rule: 'restart-waits',
-    because: /^pg1 is told to restart PostgreSQL$/,
+    because: /^waiting for pg1 to restart PostgreSQL$/,
   },
   {
-    name: 'the primary that accepts writes again: the end',
+    name: 'a restarted primary that accepts writes',
     situation: withReport(last, 'pg1', done),
     rule: 'restart-next',
-    because: /^pg1 has been restarted and accepts writes; it was the last one$/,
+    because: /^pg1 has restarted and is accepting writes; no more servers need a restart$/,
     left: null,
   },
   {
-    name: 'a standby that is kept stopped',
+    name: 'a fenced standby',
     situation: withState(pair, { fenced: ['pg2'] }),
     rule: 'fenced-server',
-    because: /^pg2 is kept stopped by `pgswarm fence`; pgswarm unfence orders pg2 ends it$/,
+    because: /^pg2 is fenced; to start the server, run: pgswarm unfence orders pg2$/,
   },
   {
-    name: 'the primary that is kept stopped',
+    name: 'a fenced primary',
     situation: withState(pair, { fenced: ['pg1'] }),
     rule: 'primary-fenced',
-    because: /nobody accepts writes; pgswarm unfence orders pg1 ends it$/,
+    because: /accepts no writes; to start the server, run: pgswarm unfence orders pg1$/,
   },
   {
-    name: 'a standby that is to be cloned again',
+    name: 'a standby with a pending reclone',
     situation: copied,
     rule: 'reclone-waits',
-    because: /^pg2 is told to replace its data by a new copy$/,
+    because: /^waiting for pg2 to start recloning$/,
   },
   {
-    name: 'a standby that is being cloned again',
+    name: 'a standby that is being recloned',
     situation: withReport(copied, 'pg2', { busy: 'cloning from pg1, 120 of 300 MB' }),
     rule: 'reclone-waits',
     because: /^pg2 is cloning from pg1, 120 of 300 MB$/,
   },
   {
-    name: 'a new copy that does not stream yet',
+    name: 'a recloned standby that is not streaming yet',
     situation: withReport(copied, 'pg2', {
       reclonedFor: 'c2',
       postgres: { state: 'starting', recoveryBytes: null },
     }),
     rule: 'reclone-waits',
-    because: /^pg2 has been cloned again, and does not follow the primary yet$/,
+    because: /^pg2 was recloned but is not replicating from the primary yet$/,
   },
 ];
 
@@ -170,35 +170,36 @@ const ends: readonly {
   readonly because: RegExp;
 }[] = [
   {
-    name: 'the new copy streams',
+    name: 'the recloned standby is streaming',
     situation: withReport(copied, 'pg2', { reclonedFor: 'c2' }),
-    because: /^pg2 has been cloned again and follows the primary$/,
+    because: /^pg2 was recloned and is replicating from the primary$/,
   },
   {
-    name: 'the standby has become primary meanwhile',
+    name: 'the standby has become the primary',
     situation: withState(copied, { primary: 'pg2' }),
-    because: /^pg2 has become primary: its data is not replaced$/,
+    because: /^pg2 has become the primary, so the reclone was cancelled$/,
   },
   {
-    name: 'the spec does not list it any more',
+    name: 'the standby was removed from the spec',
     situation: withSpec(copied, {
       servers: three.record.spec.servers.filter(({ name }) => name !== 'pg2'),
     }),
-    because: /^pg2 is not in the spec any more$/,
+    because: /^pg2 is no longer in the spec$/,
   },
   {
-    name: 'its volume is empty, and filled anyway',
+    name: 'the volume is empty and will be cloned anyway',
     situation: withReport(copied, 'pg2', { volume: { kind: 'empty' } }),
-    because: /^the volume of pg2 is empty: it is filled anew$/,
+    because: /^the data volume of pg2 is empty and will be cloned from the primary$/,
   },
   {
-    name: 'its program cannot do it',
+    name: 'the instance manager does not support recloning',
     situation: withReport(copied, 'pg2', { protocol: 2 }),
-    because: /earlier version .*; first: pgswarm upgrade orders; nothing was changed there$/,
+    because:
+      /earlier version .*; first run: pgswarm upgrade orders; the server's data was not changed$/,
   },
 ];
 
-/** The request for which each server is told to replace its data. */
+/** Returns the reclone request ID in each server's assignment. */
 const told = (situation: Situation): Readonly<Record<string, string | undefined>> => {
   const view = viewOf(situation, situation.state!);
   return Object.fromEntries(
@@ -211,7 +212,7 @@ const told = (situation: Situation): Readonly<Record<string, string | undefined>
 
 describe('maintenance', () => {
   for (const { name, situation, rule, because, left } of rows) {
-    it(`decides on ${name}`, () => {
+    it(`handles ${name}`, () => {
       const outcome = judge(situation);
       expect(outcome?.rule ?? null).to.equal(rule);
       if (because !== undefined) expect(outcome?.because).to.match(because);
@@ -222,47 +223,49 @@ describe('maintenance', () => {
   }
 
   for (const { name, situation, because } of ends) {
-    it(`goes on to the next standby that is to be cloned again when ${name}`, () => {
+    it(`proceeds to the next reclone when ${name}`, () => {
       expect(judge(situation)?.because).to.match(because);
       expect(written(situation)?.reclones).to.deep.equal({ pg3: RECLONES.pg3 });
     });
   }
 
-  it('has standbys cloned again one after the other, and never the primary', () => {
+  it('reclones one standby at a time, and never the primary', () => {
     expect(told(copied)).to.deep.equal({ pg1: undefined, pg2: 'c2', pg3: undefined });
     const next = withState(copied, { reclones: { pg3: RECLONES.pg3 } });
     expect(told(next)).to.deep.equal({ pg1: undefined, pg2: undefined, pg3: 'c3' });
     expect(recloneEnded(pair.state!, 'pg2')).to.equal(pair.state);
-    // One that follows nobody holds up a restart, and is cloned again to follow.
+    // A broken standby blocks a rolling restart, so its reclone must not wait for the restart.
     expect(told(withState(copied, { restart: RESTART }))['pg2']).to.equal('c2');
   });
 
   const obstacles: Readonly<Record<string, Partial<ClusterState>>> = {
     'the cluster is paused': { paused: { since: '2026-11-21T17:00:00Z', by: 'ada' } },
-    'it is kept stopped': { fenced: ['pg2'] },
+    'the server is fenced': { fenced: ['pg2'] },
   };
   for (const [because, changes] of Object.entries(obstacles)) {
-    it(`lets a standby keep its data while ${because}`, () => {
+    it(`postpones a reclone while ${because}`, () => {
       const situation = withState(copied, changes);
       expect(told(situation)['pg2']).to.equal(undefined);
       const view = viewOf(situation, situation.state!);
       const waits = maintenanceRules.find(({ id }) => id === 'reclone-waits');
-      expect(waits?.evaluate(view)?.because).to.equal(`pg2 is to be cloned again, but ${because}`);
+      expect(waits?.evaluate(view)?.because).to.equal(
+        `the reclone of pg2 is postponed: ${because}`,
+      );
     });
   }
 
-  it('passes over a server that is kept stopped, and says so', () => {
+  it('skips a fenced server and reports why', () => {
     const view = viewOf(withState(asked, { fenced: ['pg2'] }), {
       ...asked.state!,
       fenced: ['pg2'],
     });
     const outcomes = maintenanceRules.map(({ id, evaluate }) => [id, evaluate(view)?.because]);
     expect(Object.fromEntries(outcomes)).to.deep.include({
-      'restart-next': 'pg2 is kept stopped; pg1 is next',
+      'restart-next': 'pg2 is fenced; pg1 is next',
     });
   });
 
-  it('restarts in the order that was asked for, once each', () => {
+  it('restarts each server once, in the requested order', () => {
     const state = restartRequested(pair.state!, { id: 'r2', servers: ['pg3', 'pg2', 'pg1'] });
     const second = serverRestarted(state, 'pg3');
     expect(second.restart).to.deep.equal({ id: 'r2', servers: ['pg2', 'pg1'] });
@@ -270,7 +273,7 @@ describe('maintenance', () => {
     expect(serverRestarted(pair.state!, 'pg1')).to.equal(pair.state);
   });
 
-  it('keeps the fenced servers sorted, each once', () => {
+  it('keeps the fenced servers sorted and unique', () => {
     const both = serverFenced(serverFenced(serverFenced(pair.state!, 'pg2'), 'pg1'), 'pg2');
     expect(both.fenced).to.deep.equal(['pg1', 'pg2']);
     expect(serverUnfenced(both, 'pg1').fenced).to.deep.equal(['pg2']);

@@ -8,7 +8,7 @@ import { violations, type Result } from '../matrix/result';
 const [moving] = cellsNamed(['manager-freeze']) as [Cell];
 const [frozen] = cellsNamed(['node-freeze']) as [Cell];
 
-/** A repetition in which all went well, but for what is given. */
+/** Builds a successful result with the given overrides. */
 const result = (
   changes: Partial<Result> = {},
   judged: Partial<Result['judgement']> = {},
@@ -28,19 +28,19 @@ const result = (
 
 const asynchronous = { servers: 2, sync: 'none' } as const;
 
-describe('the verdict on a repetition', () => {
-  it('finds nothing when all went well', () => {
+describe('evaluating a fault matrix run', () => {
+  it('finds no violation in a successful run', () => {
     expect(violations(result())).to.deep.equal([]);
-    expect(line(result())).to.match(/pg1 → pg2, gap 0\.90 s, back after 5\.00 s.*ok$/);
+    expect(line(result())).to.match(/pg1 → pg2, gap 0\.90 s, recovered after 5\.00 s.*ok$/);
   });
 
-  it('finds a primary that did not move, and one that should not have', () => {
+  it('detects a missing or unexpected failover', () => {
     expect(violations(result({ to: 'pg1' }))).to.match(/did not move/);
     const stays = { ...moving, primary: 'stays' } as const;
     expect(violations(result({ cell: stays }))).to.match(/pg2 took over, and must not/);
   });
 
-  it('finds two writers, by their times and by their timeline', () => {
+  it('detects split-brain from write times and timelines', () => {
     expect(violations(result({}, { lateWrites: 3, durationMs: 12 }))).to.match(/12 ms: 3 late/);
     expect(violations(result({}, { sharedTimelines: [4] }))).to.match(/timeline 4/);
   });
@@ -53,12 +53,12 @@ describe('the verdict on a repetition', () => {
     expect(violations(result({ cell: frozen, shape: asynchronous }, long))).to.have.length(1);
   });
 
-  it('finds every lost write where replication is synchronous', () => {
+  it('reports any lost write under synchronous replication', () => {
     expect(violations(result({ ledger: 1 }, { lost: 1 }))).to.match(/1 acknowledged writes lost/);
     expect(violations(result({ ledger: 1, shape: asynchronous }, { lost: 1 }))).to.deep.equal([]);
   });
 
-  it('finds a ledger that says something else than the history', () => {
+  it('detects a recorded loss that disagrees with the write history', () => {
     const wrong = (ledger: number | null): string[] =>
       violations(result({ shape: asynchronous, ledger }, { lost: 100, absent: 20 }));
     expect(wrong(null)).to.match(/no entry/);
@@ -68,7 +68,7 @@ describe('the verdict on a repetition', () => {
     expect(wrong(134)).to.have.length(1);
   });
 
-  it('finds a redundancy that came back late, or never', () => {
+  it('detects slow or failed recovery of redundancy', () => {
     expect(violations(result({ healingGapMs: 10_001 }))).to.match(/no writes for 10\.0 s/);
     expect(violations(result({ healingGapMs: 10_000 }))).to.deep.equal([]);
     expect(violations(result({ backMs: 15_001 }))).to.match(/after 15\.0 s, more than 15 s/);
@@ -79,7 +79,7 @@ describe('the verdict on a repetition', () => {
   });
 });
 
-describe('what Docker has held up', () => {
+describe('the delay attributed to Docker', () => {
   const span = { fromMs: 100_000, untilMs: 150_000 };
   for (const { ends, coversMs } of [
     { ends: [], coversMs: 0 },
@@ -89,26 +89,26 @@ describe('what Docker has held up', () => {
     { ends: [135_000, 130_000, 150_000], coversMs: 50_000 },
     { ends: [100_000, 180_000], coversMs: 0 },
   ]) {
-    it(`is ${coversMs} ms when it says so at ${ends.join(', ') || 'no time'}`, () => {
+    it(`is ${coversMs} ms for stalls reported at [${ends.join(', ')}]`, () => {
       expect(coveredMs(span, ends)).to.equal(coversMs);
     });
   }
 });
 
-describe('the cells', () => {
-  it('have names of their own', () => {
+describe('matrix cells', () => {
+  it('have unique names', () => {
     expect(new Set(CELLS.map(({ name }) => name)).size).to.equal(CELLS.length);
-    expect(() => cellsNamed(['typo'])).to.throw(/no cell typo; there are postmaster-kill/);
+    expect(() => cellsNamed(['typo'])).to.throw(/unknown cell typo; valid cells: postmaster-kill/);
   });
 
-  it('are left out where they do not fit', () => {
+  it('are skipped for incompatible cluster configurations', () => {
     const [lagging, full] = cellsNamed(['standby-lagging', 'data-full']) as [Cell, Cell];
     expect(shapeFor(lagging, { servers: 3, sync: 'required' })).to.equal(null);
     expect(shapeFor(lagging, asynchronous)).to.deep.equal(asynchronous);
     expect(shapeFor(full, asynchronous)).to.deep.include({ servers: 2, smallVolumeMb: 500 });
   });
 
-  it('come in the same order by chance for the same seed', () => {
+  it('are shuffled deterministically by seed', () => {
     expect(randomCells(CELLS, 50, 7)).to.deep.equal(randomCells(CELLS, 50, 7));
     expect(randomCells(CELLS, 50, 7)).to.not.deep.equal(randomCells(CELLS, 50, 8));
     expect(new Set(randomCells(CELLS, 200, 1)).size).to.be.greaterThan(CELLS.length / 2);
@@ -116,7 +116,7 @@ describe('the cells', () => {
 });
 
 describe('the summary', () => {
-  it('has one row for a cell and shape, with the median', () => {
+  it('has one row per cell and configuration, with the median', () => {
     const results = [900, 1100, 1000].map((gapMs) => result({ gapMs }));
     const [row, other] = summaryRows([...results, result({ shape: asynchronous })]);
     expect(row?.slice(2, 6)).to.deep.equal(['3', '1.00', '0.90', '1.10']);

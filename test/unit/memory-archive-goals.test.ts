@@ -16,7 +16,7 @@ const standby = (replayedLsn: string): Report => {
   const { report } = pair.observation.reports['pg2']!;
   return { ...report, postgres: { ...report.postgres, replayedLsn } as Report['postgres'] };
 };
-/** Since when each standby has had its goal, after these reports. */
+/** Applies the reports and returns when each standby's goal was set. */
 function since(...heard: readonly (readonly [Report, number])[]): Record<string, number> {
   const { goals } = heard.reduce(
     (before, [report, nowMs]) => goalsReported(before, report, nowMs),
@@ -25,12 +25,12 @@ function since(...heard: readonly (readonly [Report, number])[]): Record<string,
   return Object.fromEntries(Object.entries(goals).map(([name, { sinceMs }]) => [name, sinceMs]));
 }
 
-describe('how far the archive was, as a leader remembers it', () => {
-  it('is nobody’s goal while nothing has been archived', () => {
+describe('an archive replay goal', () => {
+  it('is not set before any WAL is archived', () => {
     expect(since([primary(null), 0], [standby('0/3000000'), 1])).to.deep.equal({});
   });
 
-  it('is a new goal whenever a standby gets there, however much comes', () => {
+  it('advances whenever the standby reaches it', () => {
     const seconds = Array.from({ length: 9 }, (_, index) => index + 1);
     const heard = seconds.flatMap((second) => [
       [primary(`0/${second}000000`), second * 1000] as const,
@@ -39,7 +39,7 @@ describe('how far the archive was, as a leader remembers it', () => {
     expect(since(...heard)).to.deep.equal({ pg2: 9500 });
   });
 
-  it('stays the goal of one that does not move, and of one that moves too slowly', () => {
+  it('is kept while the standby is stalled or too slow', () => {
     const heard = [
       [primary('0/5000000'), 1000],
       [standby('0/2000000'), 1500],
@@ -51,7 +51,7 @@ describe('how far the archive was, as a leader remembers it', () => {
     expect(since(...heard, [standby('0/5000000'), 61_000])).to.deep.equal({ pg2: 61_000 });
   });
 
-  it('is forgotten with the primary that archived it', () => {
+  it('is reset when the primary changes', () => {
     const heard = [
       [primary('0/9000000'), 1000],
       [standby('0/2000000'), 1500],

@@ -10,7 +10,7 @@ const task = (state: string) => ({
 
 type Seen = Pick<Observation, 'reports' | 'swarm'>;
 
-/** What is seen when the primary was heard last at that moment, and Swarm says this of its container. */
+/** Builds an observation from the time of the primary's last report and its Swarm task state. */
 function seen(reportedAtMs: number, state = 'failed'): Seen {
   const reporting = withReport(running(), 'pg1', { taskId: 't1', bootId: 'b1' });
   const { reports, swarm } = withSwarm(reporting, { tasks: [task(state)] }).observation;
@@ -22,32 +22,32 @@ function seen(reportedAtMs: number, state = 'failed'): Seen {
 const silent: Contacts = { connected: [], hungUpAtMs: {} };
 const open: Contacts = { connected: ['b1'], hungUpAtMs: {} };
 
-/** Looked at once: then, and with these contacts. */
+/** Records one observation and returns whether the container is considered running. */
 const isAlive = (what: Seen, contacts: Contacts, nowMs: number, before: Endings = {}): boolean =>
   isAtWork(endingSeen(before, 't1', what, contacts, nowMs), 't1', what, contacts, nowMs);
 
-describe('a container that Swarm calls ended', () => {
-  it('has ended when it has hung up since it was last heard', () => {
+describe('a container that Swarm reports as exited', () => {
+  it('has exited if it disconnected after its last report', () => {
     expect(isAlive(seen(9_500), { connected: [], hungUpAtMs: { b1: 9_900 } }, 10_050)).to.equal(
       false,
     );
   });
 
-  it('has ended when it has been silent for longer than a heartbeat', () => {
+  it('has exited if it has not reported for longer than a heartbeat interval', () => {
     expect(isAlive(seen(9_500), silent, 10_050)).to.equal(true);
     expect(isAlive(seen(9_500), silent, 11_600)).to.equal(false);
   });
 
-  it('runs when it is connected', () => {
+  it('is running if it is connected', () => {
     expect(isAlive(seen(9_500), open, 10_050)).to.equal(true);
   });
 
-  it('runs when it was heard later, also when it has hung up and is silent since', () => {
+  it('is running if it reported afterward, even if it has since disconnected', () => {
     const hungUp = { connected: [], hungUpAtMs: { b1: 10_500 } };
     expect(isAlive(seen(10_400), hungUp, 20_000)).to.equal(true);
   });
 
-  it('runs when it was connected for long after it, also when it has hung up since', () => {
+  it('is running if it stayed connected long afterward, even if it has since disconnected', () => {
     const known = endingSeen({}, 't1', seen(9_500), open, 10_900);
     const hungUp = { connected: [], hungUpAtMs: { b1: 10_950 } };
     expect(isAlive(seen(9_500), hungUp, 20_000, known)).to.equal(true);

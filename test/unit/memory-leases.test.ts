@@ -1,20 +1,20 @@
 import { expect } from 'chai';
 import { leaseGranted, unknownLeases } from '../../src/core/memory/leases';
 
-/** A leader takes over: for 5 s somebody may hold a lease that it does not know. */
+/** After an operator takeover, an unknown container may hold a lease for 5 s. */
 const taken = unknownLeases(5000, 1000);
 
-describe('the leases, as a leader remembers them', () => {
-  it('have one that nobody knows when a leader has taken over', () => {
+describe('lease tracking', () => {
+  it('assumes an unknown lease after an operator takeover', () => {
     expect(taken).to.deep.equal([{ taskId: null, endsAtMs: 6000 }]);
   });
 
-  it('know whose that is as soon as PostgreSQL is seen to run as primary', () => {
+  it('attributes the unknown lease to a container that runs as primary', () => {
     const leases = leaseGranted(taken, { taskId: 't1', leaseMs: 3000, isPrimary: true }, 1500);
     expect(leases).to.deep.equal([{ taskId: 't1', endsAtMs: 6000 }]);
   });
 
-  it('do not know it from one that is only about to start: another may still run', () => {
+  it('does not attribute the unknown lease to a container that is still starting', () => {
     const leases = leaseGranted(taken, { taskId: 't2', leaseMs: 5000, isPrimary: false }, 1500);
     expect(leases).to.deep.equal([
       { taskId: null, endsAtMs: 6000 },
@@ -22,13 +22,13 @@ describe('the leases, as a leader remembers them', () => {
     ]);
   });
 
-  it('are never shortened', () => {
+  it('never shortens a lease', () => {
     const longer = leaseGranted(taken, { taskId: 't1', leaseMs: 5000, isPrimary: true }, 1000);
     const leases = leaseGranted(longer, { taskId: 't1', leaseMs: 100, isPrimary: true }, 1500);
     expect(leases).to.deep.equal([{ taskId: 't1', endsAtMs: 6000 }]);
   });
 
-  it('are forgotten when they are over, but for the one that is granted', () => {
+  it('drops expired leases when granting a new one', () => {
     const leases = leaseGranted(taken, { taskId: 't2', leaseMs: 1000, isPrimary: false }, 7000);
     expect(leases).to.deep.equal([{ taskId: 't2', endsAtMs: 8000 }]);
   });

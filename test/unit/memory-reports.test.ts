@@ -13,8 +13,8 @@ const report = (bootId: string, sequence: number, more: Partial<Report> = {}): R
 const after = (...reports: readonly Report[]): Reports =>
   reports.reduce((all, each, index) => withReport(all, each, 10 * (index + 1)), NO_REPORTS);
 
-describe('the reports, as a leader remembers them', () => {
-  it('are the newest, and count when more than a position has changed', () => {
+describe('report tracking', () => {
+  it('keeps the latest report and counts only significant changes', () => {
     const first = after(report('a', 1));
     const moved = { ...base.postgres, lsn: '0/9999999' } as Report['postgres'];
     const second = withReport(first, report('a', 2, { postgres: moved }), 20);
@@ -24,25 +24,26 @@ describe('the reports, as a leader remembers them', () => {
     expect(third.newest['pg1']).to.deep.include({ seenAtMs: 30 });
   });
 
-  it('are the same after one that is played again or was overtaken', () => {
+  it('ignores duplicate and out-of-order reports', () => {
     const before = after(report('a', 2));
     expect(withReport(before, report('a', 2), 20)).to.equal(before);
     expect(withReport(before, report('a', 1), 30)).to.equal(before);
   });
 
-  it('are the same after a recording of a boot that is over', () => {
+  it('ignores a replayed report from a previous boot', () => {
     const before = after(report('a', 7), report('b', 1));
     expect(withReport(before, report('a', 7), 30)).to.equal(before);
     expect(before.newest['pg1']!.report.bootId).to.equal('b');
   });
 
-  it('keep two servers apart, whatever they call their boots', () => {
+  it('distinguishes servers with the same boot ID', () => {
     const { newest } = after(report('a', 7), report('a', 1, { server: 'pg2' }));
     expect(newest).to.have.keys('pg1', 'pg2');
   });
 
-  it('are of the boot that goes on, after one of an earlier boot that was long on its way', () => {
-    // A new leader had never heard of boot a: it took b for over, and heard nothing of it for ever.
+  it('returns to the current boot after a delayed report from an earlier boot', () => {
+    // Regression test: a new leading operator assumed that boot a had replaced b, and ignored b
+    // permanently.
     const { newest } = after(report('b', 6), report('a', 60), report('b', 7));
     expect(newest['pg1']!.report.bootId).to.equal('b');
   });

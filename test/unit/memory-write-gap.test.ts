@@ -10,31 +10,31 @@ const heard = (gap: WriteGap, nowMs: number, situation: Situation = promoting): 
   return gapReported(gap, reports['pg2']!.report, { state, reports }, nowMs);
 };
 
-describe('the write gap, as a leader remembers it', () => {
-  it('runs from the order to stop until the new primary reports', () => {
+describe('measured write downtime', () => {
+  it('lasts from the stop order until the new primary reports', () => {
     const stopping = gapBegun(gapBegun(NO_GAP, 1_000), 1_050);
     const gap = heard(stopping, 1_120);
     expect(gap).to.include({ measuredMs: 120, answeredMs: 120 });
     expect(heard(gap, 2_000)).to.include({ measuredMs: 120, answeredMs: 120 });
   });
 
-  it('is not known to a leader that did not see the beginning', () => {
+  it('is unknown to an operator that did not observe its start', () => {
     expect(heard(NO_GAP, 1_000).measuredMs).to.equal(null);
   });
 
-  it('is not over with a report of the target that is still a standby', () => {
+  it('continues until the target reports as primary', () => {
     const postgres = { state: 'starting', recoveryBytes: null } as const;
     const starting = withReport(promoting, 'pg2', { postgres });
     expect(heard(gapBegun(NO_GAP, 1_000), 1_500, starting).measuredMs).to.equal(null);
   });
 
-  it('begins anew with every change', () => {
+  it('is reset for every role change', () => {
     const between = { ...promoting, state: { ...promoting.state!, change: null } };
     const gap = heard(heard(gapBegun(NO_GAP, 1_000), 1_100, between), 1_500);
     expect(gap.measuredMs).to.equal(null);
   });
 
-  it('goes on while commits wait for a standby that is not back yet', () => {
+  it('continues while commits wait for a synchronous standby', () => {
     const sync = { wanted: { number: 1, names: ['pg1'] }, guaranteed: null, barrier: null };
     const waiting = withState(promoting, { sync });
     const gap = heard(gapBegun(NO_GAP, 1_000), 1_200, waiting);

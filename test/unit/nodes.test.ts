@@ -18,22 +18,22 @@ const rackB = node({ id: 'b1', labels: { rack: 'b', disk: 'ssd' } });
 const rows: readonly Row[] = [
   { name: 'a host name', selector: { hostname: 'a1' }, nodes: [rackA, rackB], id: 'a1' },
   { name: 'an id', selector: { id: 'b1' }, nodes: [rackA, rackB], id: 'b1' },
-  { name: 'the beginning of an id', selector: { id: 'b' }, nodes: [rackA, rackB], id: 'b1' },
+  { name: 'an ID prefix', selector: { id: 'b' }, nodes: [rackA, rackB], id: 'b1' },
   { name: 'a label', selector: { labels: { rack: 'b' } }, nodes: [rackA, rackB], id: 'b1' },
   {
-    name: 'all of several labels',
+    name: 'multiple labels',
     selector: { labels: { rack: 'a', disk: 'ssd' } },
     nodes: [rackA, rackB],
     id: 'a1',
   },
   {
-    name: 'a node that is down: its server belongs there all the same',
+    name: 'a node that is down',
     selector: { hostname: 'a1' },
     nodes: [node({ id: 'a1', state: 'down' }), rackB],
     id: 'a1',
   },
   {
-    name: 'the ready one of two entries of a machine that has joined again',
+    name: 'the ready entry of a machine that rejoined the Swarm',
     selector: { hostname: 'n1' },
     nodes: [
       node({ id: 'old', hostname: 'n1', state: 'down' }),
@@ -42,26 +42,26 @@ const rows: readonly Row[] = [
     id: 'new',
   },
   {
-    name: 'none of that name',
+    name: 'an unknown host name',
     selector: { hostname: 'n9' },
     nodes: [rackA],
-    problem: /^No node of the Swarm has the host name n9; it has a1 \(a1\)\. .*join/,
+    problem: /^No Swarm node has the host name n9\. The Swarm has a1 \(a1\)\. .*join/,
   },
   {
-    name: 'none of that label',
+    name: 'an unknown label',
     selector: { labels: { rack: 'z' } },
     nodes: [rackA, node({ id: 'c1', state: 'down' })],
     problem:
-      /the label rack=z; it has a1 \(a1\), c1 \(c1, down\)\..*docker node update --label-add/,
+      /the label rack=z\. The Swarm has a1 \(a1\), c1 \(c1, down\)\..*docker node update --label-add/,
   },
   {
-    name: 'no nodes at all',
+    name: 'an empty Swarm',
     selector: { id: 'x' },
     nodes: [],
-    problem: /it has no nodes/,
+    problem: /The Swarm has no nodes/,
   },
   {
-    name: 'labels that two have',
+    name: 'labels that match two nodes',
     selector: { labels: { disk: 'ssd' } },
     nodes: [rackA, rackB],
     problem: /^More than one node has the label disk=ssd: a1 \(a1\), b1 \(b1\)\./,
@@ -76,16 +76,16 @@ const rows: readonly Row[] = [
     problem: /More than one node has the host name n1.*docker node rm/,
   },
   {
-    name: 'an empty set of labels, which would be every node',
+    name: 'an empty label set',
     selector: { labels: {} },
     nodes: [rackA],
-    problem: /No node/,
+    problem: /No Swarm node/,
   },
 ];
 
 describe('resolving a node', () => {
   for (const { name, selector, nodes, id, problem } of rows) {
-    it(`${id === undefined ? 'refuses' : 'finds'} ${name}`, () => {
+    it(`${id === undefined ? 'rejects' : 'resolves'} ${name}`, () => {
       const resolved = resolveNode(selector, nodes);
       if ('nodeId' in resolved) expect(resolved.nodeId).to.equal(id);
       else expect(resolved.problem).to.match(problem ?? /^$/);

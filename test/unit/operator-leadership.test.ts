@@ -8,16 +8,16 @@ import { type LeaderRecord } from '../../src/core/failover/leadership';
 import { Leadership } from '../../src/operator/leadership';
 import { MemoryStore, through, type Connection } from '../support/memory-store';
 
-/** One operator with its own way to the store, and what it was told. */
+/** An operator with its own store connection and a log of its leadership callbacks. */
 interface Operator {
   readonly leadership: Leadership;
   readonly connection: Connection;
   readonly told: string[];
-  /** What it was told of its predecessor's leases, each time that it was to lead. */
+  /** Whether the predecessor's leases had expired, for each takeover. */
   readonly areLeasesOver: boolean[];
 }
 
-describe('an operator’s leadership', () => {
+describe('operator leadership', () => {
   let time: sinon.SinonFakeTimers;
   let store: MemoryStore;
   let operators: Operator[];
@@ -61,7 +61,7 @@ describe('an operator’s leadership', () => {
   const record = async (): Promise<LeaderRecord> =>
     (await store.read<LeaderRecord>(LEADER_RECORD))!.value;
 
-  it('is given to one of two that start together, and kept', async () => {
+  it('is acquired and kept by one of two operators that start together', async () => {
     const [a, b] = [start('a'), start('b')];
     await time.tickAsync(30_000);
     expect([a.told, b.told]).to.deep.equal([['leads 1'], []]);
@@ -70,7 +70,7 @@ describe('an operator’s leadership', () => {
     expect((await record()).counter).to.be.within(29, 31);
   });
 
-  it('goes to the other one at once when it is released', async () => {
+  it('passes to the other operator immediately on release', async () => {
     const [a, b] = [start('a'), start('b')];
     await time.tickAsync(3_000);
     await a.leadership.release();
@@ -79,7 +79,7 @@ describe('an operator’s leadership', () => {
     expect(b.told).to.deep.equal(['leads 2']);
   });
 
-  it('goes to the operator that it was handed to, though another one looks earlier', async () => {
+  it('passes to the designated successor even if another operator polls first', async () => {
     const [a, b] = [start('a'), start('b')];
     await time.tickAsync(100);
     const c = start('c');
@@ -91,7 +91,7 @@ describe('an operator’s leadership', () => {
     expect(a.leadership.leaderAddress()).to.equal('c:7700');
   });
 
-  it('is kept when it is not quiet any more by the time it would be handed over', async () => {
+  it('is kept if a handover is no longer safe', async () => {
     const a = start('a');
     await time.tickAsync(3_000);
     a.leadership.handOver('node-c', () => false);
@@ -99,7 +99,7 @@ describe('an operator’s leadership', () => {
     expect(a.told).to.deep.equal(['leads 1']);
   });
 
-  it('goes on above everything that leaders have written when its own record is gone', async () => {
+  it('continues above the highest recorded epoch if the leader record is missing', async () => {
     await store.create('pgswarm.state.orders', { cluster: 'orders', leaderEpoch: 41 });
     await store.create('pgswarm.spec.orders', { generation: 7 });
     const a = start('a');
@@ -111,10 +111,10 @@ describe('an operator’s leadership', () => {
     expect(a.told.slice(1)).to.deep.equal(['loses', 'leads 43']);
   });
 
-  it('counts leases as running after a take-over whose answer was lost', async () => {
+  it('treats leases as valid after a takeover whose response was lost', async () => {
     const a = start('a');
     await time.tickAsync(3_000);
-    // The first write of the successor is done, and it hears nothing of it.
+    // The successor's first write takes effect, but its response is lost.
     let isLost = false;
     const lossy: Store = {
       ...through(store, { state: 'open' }),
@@ -132,7 +132,7 @@ describe('an operator’s leadership', () => {
     expect(b.areLeasesOver).to.deep.equal([false]);
   });
 
-  it('is not lost when there is nobody to hand it to', async () => {
+  it('is reacquired if the designated successor does not exist', async () => {
     const a = start('a');
     await time.tickAsync(3_000);
     a.leadership.handOver('node-c', () => true);
@@ -140,7 +140,7 @@ describe('an operator’s leadership', () => {
     expect(a.told).to.deep.equal(['leads 1', 'loses', 'leads 2']);
   });
 
-  it('ends 6 s after the last renewal when the store is silent, before another one has it', async () => {
+  it('expires 6 s after the last renewal, before another operator takes over', async () => {
     const [a, b] = [start('a'), start('b')];
     await time.tickAsync(2_500);
     a.connection.state = 'silent';
@@ -156,7 +156,7 @@ describe('an operator’s leadership', () => {
     expect(a.leadership.leaderAddress()).to.equal('b:7700');
   });
 
-  it('comes back, in a new epoch, when Raft has answered nobody for 20 s', async () => {
+  it('resumes in a new epoch after a 20 s Raft outage', async () => {
     const [a, b] = [start('a'), start('b')];
     await time.tickAsync(3_000);
     for (const { connection } of operators) connection.state = 'silent';
@@ -168,7 +168,7 @@ describe('an operator’s leadership', () => {
     expect((await record()).epoch).to.equal(2);
   });
 
-  it('survives a renewal whose answer was lost: the record is still its own', async () => {
+  it('survives a renewal whose response was lost', async () => {
     const a = start('a');
     await time.tickAsync(1_000);
     a.connection.state = 'deaf';
@@ -179,7 +179,7 @@ describe('an operator’s leadership', () => {
     expect(a.leadership.isLeading()).to.equal(true);
   });
 
-  it('is over for a process that was frozen, before any of its timers has run', async () => {
+  it('expires for a frozen process before any of its timers run', async () => {
     const a = start('a');
     await time.tickAsync(1_000);
     expect(a.leadership.isLeading()).to.equal(true);

@@ -14,10 +14,10 @@ const rows: readonly {
   readonly primaries: readonly string[];
   readonly better: string | null;
 }[] = [
-  { name: 'there is a primary beside it', primaries: ['id-n1'], better: 'n2' },
-  { name: 'two nodes carry primaries', primaries: ['id-n1', 'id-n2'], better: 'n3' },
-  { name: 'it has none beside it', primaries: ['id-n2'], better: null },
-  { name: 'all nodes carry primaries', primaries: ['id-n1', 'id-n2', 'id-n3'], better: null },
+  { name: 'its node runs a primary', primaries: ['id-n1'], better: 'n2' },
+  { name: 'two nodes run primaries', primaries: ['id-n1', 'id-n2'], better: 'n3' },
+  { name: 'its node runs no primary', primaries: ['id-n2'], better: null },
+  { name: 'all nodes run primaries', primaries: ['id-n1', 'id-n2', 'id-n3'], better: null },
   {
     name: 'the free node is drained',
     nodes: without('n3', { availability: 'drain' }),
@@ -31,13 +31,13 @@ const rows: readonly {
     better: null,
   },
   {
-    name: 'the free node is no manager',
+    name: 'the free node is not a manager',
     nodes: without('n3', { isManager: false }),
     primaries: ['id-n1', 'id-n2'],
     better: null,
   },
   {
-    name: 'two nodes have its own name',
+    name: 'its host name is ambiguous',
     nodes: without('n2', { hostname: 'n1' }),
     primaries: ['id-n1'],
     better: null,
@@ -45,17 +45,17 @@ const rows: readonly {
   { name: 'its own node is not known', own: 'n9', primaries: ['id-n1'], better: null },
 ];
 
-describe('the place of the leader', () => {
+describe('the leading operator', () => {
   for (const { name, own = 'n1', nodes: seen = nodes, primaries, better } of rows) {
-    it(`is ${better === null ? 'kept' : `better on ${better}`} when ${name}`, () => {
+    it(`${better === null ? 'stays' : `moves to ${better}`} when ${name}`, () => {
       expect(betterPlace(own, seen, new Set(primaries))).to.equal(better);
     });
   }
 });
 
-describe('how long nothing has changed', () => {
-  /** A node that has just come back, and whose standby still is on its way. */
-  it('is counted anew when a server or a node comes or goes, and not while a role changes', () => {
+describe('topology stability', () => {
+  /** A node that has just returned may have a standby that is still starting. */
+  it('resets when a server or node joins or leaves, and during a role change', () => {
     let seen = stillness(null, 'pg1 pg2', 0);
     seen = stillness(seen, 'pg1 pg2', 20_000);
     expect(seen?.sinceMs).to.equal(0);

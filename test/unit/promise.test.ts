@@ -31,10 +31,10 @@ describe('a promise', () => {
     readonly asked?: Partial<PromiseRequest>;
   }[] = [
     { name: 'a standby of the same term' },
-    { name: 'one that waits', self: { task: 'wait' } },
-    { name: 'one that has not heard of the term yet', self: { term: 3 } },
+    { name: 'a waiting server', self: { task: 'wait' } },
+    { name: 'a standby that is still in an earlier term', self: { term: 3 } },
     { name: 'the primary of an earlier term', self: { term: 3, task: 'primary' } },
-    { name: 'one that is asked for as long as a lease can be', asked: { forMs: TTL_MAX_MS } },
+    { name: 'a standby for the maximum lease duration', asked: { forMs: TTL_MAX_MS } },
   ];
   for (const { name, self, asked } of given) {
     it(`is given by ${name}`, () => {
@@ -49,27 +49,27 @@ describe('a promise', () => {
     readonly asked?: Partial<PromiseRequest>;
   }[] = [
     {
-      because: 'pg2 has just started and no leader has spoken to it',
+      because: 'pg2 has just started and has not received an assignment from the operator',
       self: { term: 0, task: null },
     },
     {
-      because: 'this is a server of orders, not of invoices',
+      because: 'this server belongs to cluster orders, not invoices',
       asked: { cluster: 'invoices' },
     },
-    { because: 'this is pg2, not pg3', asked: { to: 'pg3' } },
-    { because: 'pg2 cannot promise to itself', asked: { from: 'pg2' } },
-    { because: 'pg2 has obeyed term 5; pg1 was primary in term 4', self: { term: 5 } },
+    { because: 'this server is pg2, not pg3', asked: { to: 'pg3' } },
+    { because: 'pg2 cannot extend its own lease', asked: { from: 'pg2' } },
+    { because: 'pg2 is already in term 5, but pg1 was the primary in term 4', self: { term: 5 } },
     {
-      because: 'pg2 has obeyed term 6; pg1 was primary in term 4',
+      because: 'pg2 is already in term 6, but pg1 was the primary in term 4',
       self: { term: 6, task: 'primary' },
     },
-    { because: 'pg2 is itself told to be primary in term 4', self: { task: 'primary' } },
+    { because: 'pg2 is itself the assigned primary for term 4', self: { task: 'primary' } },
     {
-      because: 'pg2 answers a roll call: a failover has begun',
+      because: 'pg2 cannot extend the lease because a failover has started',
       self: { rollCall: 'failover-1' },
     },
     ...[0, -1, TTL_MAX_MS + 1, Infinity, NaN].map((forMs) => ({
-      because: `a promise is for more than 0 and at most 300000 ms, not for ${forMs}`,
+      because: `invalid lease extension of ${forMs} ms: must be greater than 0 and at most 300000 ms`,
       asked: { forMs },
     })),
   ];
@@ -80,18 +80,18 @@ describe('a promise', () => {
     });
   }
 
-  it('keeps an instance from promotion until it is over, and not longer', () => {
+  it('prevents promotion exactly until it expires', () => {
     const untilMs = promisedUntil(null, 10_000, 5000);
     const leftAt = (nowMs: number) => promiseLeftMs(untilMs, 0, 5000, nowMs);
     expect([10_000, 14_999.5, 15_000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
 
-  it('is presumed of the first lease after a start', () => {
+  it('is assumed for one lease duration after startup', () => {
     const leftAt = (nowMs: number) => promiseLeftMs(null, 1000, 5000, nowMs);
     expect([1000, 5999, 6000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
 
-  it('is never shortened: by a later one, by a start, or by asking how long it lasts', () => {
+  it('is never shortened by a later promise, a start or a query', () => {
     const durationMs = fc.integer({ min: 1, max: TTL_MAX_MS });
     const questions = fc.array(fc.record({ afterMs: fc.nat(20_000), forMs: durationMs }));
     const run = fc.property(questions, durationMs, fc.nat(400_000), (asked, ttlMs, waitedMs) => {

@@ -8,7 +8,7 @@ import { running, withSpec } from '../support/world';
 
 const pair = running();
 
-/** A leader that hears both servers every second, and decides. */
+/** A leading operator that receives both servers' reports and decides once per second. */
 class Leader {
   readonly recorder = new Recorder();
   memory: Memory = emptyMemory(0);
@@ -40,8 +40,8 @@ class Leader {
   }
 }
 
-describe('the recorder of a leader', () => {
-  it('keeps what led to a change and what came of it, and nothing while all is as it was', async () => {
+describe('the decision recorder', () => {
+  it('keeps the events around a change and omits steady periods', async () => {
     const leader = new Leader();
     leader.pass(600);
     const before = await leader.recordings();

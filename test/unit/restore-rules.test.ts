@@ -1,4 +1,4 @@
-/** What a restore in place must never do, whatever comes in between. */
+/** Tests the safety properties of an in-place restore. */
 import { expect } from 'chai';
 import { ledgerLines } from '../../src/cli/text/ledger';
 import { knownEnd } from '../../src/core/failover/candidates';
@@ -36,20 +36,20 @@ const DIVERGENCE: Divergence = {
   ...{ transactions: 3, firstCommitAt: wish.at, lastCommitAt: wish.at, keptIn: 'diverged/1' },
 };
 
-describe('a restore in place', () => {
-  it('is accepted once: a second word does not restore again over what was written since', () => {
+describe('an in-place restore', () => {
+  it('ignores further decisions once it is accepted', () => {
     const accepted = { ...state, restore: { ...task, decision: 'accepted' as const } };
     expect(restoreDecided(accepted, 'accept')).to.equal(accepted);
     expect(restoreDecided(accepted, 'undo')).to.equal(accepted);
   });
 
-  it('that is only asked for goes with the primary whose data it is about', () => {
+  it('is cancelled by a failover if it has not started', () => {
     const asked = restoreRequested(state, wish);
     expect(asked.restore?.wanted).to.include({ by: 'ann' });
     expect(beginFailover(asked, failover).restore).to.equal(null);
   });
 
-  it('makes nobody primary but the server that was primary when it began', () => {
+  it('promotes only the server that was primary when it started', () => {
     const elsewhere = { ...state, primary: 'pg2', restore: task };
     const next = { contract: null, sync: state.sync };
     expect(() => promoteRestored(elsewhere, next, wish.at)).to.throw();
@@ -60,7 +60,7 @@ describe('a restore in place', () => {
     });
   });
 
-  it('is a gap in writes from the moment in which PostgreSQL was stopped, whatever comes in between', () => {
+  it('measures write downtime from the first stop, across recovery targets', () => {
     const asked = { ...state, restore: { ...task, current: null, wanted: current } };
     const begun = beginRestore(asked, current, '2026-01-01T00:00:00.000Z');
     const another = beginRestore(begun, { ...current, id: 'r2' }, '2026-01-01T00:05:00.000Z');
@@ -75,7 +75,7 @@ describe('a restore in place', () => {
     expect(after.state?.lastChange).to.include({ kind: 'restore', writeGapMs: 600_000 });
   });
 
-  it('is what has given up the WAL behind the point, and no failover has lost it', () => {
+  it('reports discarded WAL separately from failover losses', () => {
     const next = { contract: null, sync: state.sync };
     const accepted = promoteRestored({ ...state, restore: task }, next, wish.at);
     const counted = lossMeasured(accepted, 'pg2', { ...DIVERGENCE, term: state.term }, wish.at);
@@ -85,11 +85,11 @@ describe('a restore in place', () => {
     expect(givenUp.map(({ term }) => term)).to.deep.equal([state.term]);
     expect(losses.map(({ term }) => term)).to.deep.equal([accepted.term]);
     const lines = ledgerLines({ cluster: 'orders', losses, givenUp }, new Date(wish.at));
-    expect(lines[0]).to.match(/^given up by a restore in term \d+, .* ago: 3 transactions/);
-    expect(lines[1]).to.match(/^lost in term/);
+    expect(lines[0]).to.match(/^data discarded by a restore in term \d+, .* ago: 3 transactions/);
+    expect(lines[1]).to.match(/^data lost in term/);
   });
 
-  it('leaves it open how far the data goes that is set aside', () => {
+  it("does not use the restored copy's LSN for the original data", () => {
     const restored = { id: 'r1', state: 'reached', lsn: '0/1', lastCommitAt: null } as const;
     const copy = { postgres: stoppedReport('shut down', '0/F000000'), restored };
     const situation = withReport(withState(pair, { restore: task }), 'pg1', copy);

@@ -21,13 +21,13 @@ const trio = running({
 interface Given {
   readonly stage: SpaceStage;
   readonly archive?: Partial<ArchiveReport> | null;
-  /** For so long nothing was heard of pg3. */
+  /** The time since pg3 last reported. */
   readonly awayMs: number;
-  /** It streams all the same. */
+  /** Whether pg3 is still streaming. */
   readonly isConnected?: boolean;
 }
 
-/** What pg1 and pg2, which have this little room, keep slots for. */
+/** Returns the slots that pg1 and pg2 keep at the given disk space stage. */
 function slots({
   stage,
   archive = {},
@@ -53,7 +53,7 @@ function without(
   const { reports } = situation.observation;
   const { pg1, pg3 } = reports;
   const { postgres } = pg1!.report;
-  if (postgres.state !== 'primary') throw new Error('pg1 is no primary');
+  if (postgres.state !== 'primary') throw new Error('pg1 is not a primary');
   const standbys = postgres.standbys.filter(({ server }) => isConnected || server !== 'pg3');
   const left = { ...pg1!, report: { ...pg1!.report, postgres: { ...postgres, standbys } } };
   const gone = { ...pg3!, seenAtMs: situation.nowMs - awayMs };
@@ -61,23 +61,38 @@ function without(
   return { ...situation, observation };
 }
 
-describe('a slot for a server that is away', () => {
+describe('the replication slot of an absent server', () => {
   const kept = { pg1: ['pgswarm_pg2', 'pgswarm_pg3'], pg2: ['pgswarm_pg1', 'pgswarm_pg3'] };
   const givenUp = { pg1: ['pgswarm_pg2'], pg2: ['pgswarm_pg1'] };
   const rows: readonly (Given & { readonly name: string; readonly expected: typeof kept })[] = [
-    { name: 'is kept while there is room', stage: 'tight', awayMs: 3_600_000, expected: kept },
-    { name: 'is given up when room is short', stage: 'short', awayMs: 60_001, expected: givenUp },
-    { name: 'is given up when there is none', stage: 'full', awayMs: 60_001, expected: givenUp },
+    {
+      name: 'is kept while there is enough disk space',
+      stage: 'tight',
+      awayMs: 3_600_000,
+      expected: kept,
+    },
+    {
+      name: 'is dropped when disk space is low',
+      stage: 'short',
+      awayMs: 60_001,
+      expected: givenUp,
+    },
+    {
+      name: 'is dropped when the volume is full',
+      stage: 'full',
+      awayMs: 60_001,
+      expected: givenUp,
+    },
     { name: 'is kept for a minute', stage: 'full', awayMs: 60_000, expected: kept },
     {
-      name: 'is kept for one that streams, though its manager is silent',
+      name: 'is kept if the standby streams although its instance manager is not reporting',
       stage: 'full',
       awayMs: 3_600_000,
       isConnected: true,
       expected: kept,
     },
     {
-      name: 'is kept while WAL is not archived: giving it up would free nothing',
+      name: 'is kept while archiving fails, because dropping it would free no space',
       stage: 'full',
       awayMs: 3_600_000,
       archive: {
@@ -93,7 +108,7 @@ describe('a slot for a server that is away', () => {
       expected: kept,
     },
     {
-      name: 'is kept while nothing is known of the archive',
+      name: 'is kept while the archive status is unknown',
       stage: 'full',
       awayMs: 3_600_000,
       archive: null,

@@ -1,7 +1,6 @@
 /**
- * Goal: no situation, however odd, makes the decision unsafe. Method: every combination of what a
- * pair may report, in every phase, is decided on (exhaustive, not sampled), and whatever is
- * decided is held against the invariants S1, S2, S4 and S5 of the design.
+ * Exhaustively checks invariants S1, S2, S4 and S5 for every combination of two servers' reports in
+ * every switchover phase.
  */
 import { expect } from 'chai';
 import { assignmentFor } from '../../src/core/assignment';
@@ -33,7 +32,7 @@ const toldToStop = {
   rollCall: '1.1',
 } as const;
 
-/** What one server may report: role, position, volume, silence. */
+/** The possible reports of one server. Null means that it is not reporting. */
 const REPORTS: Record<string, Partial<Report> | null> = {
   silent: null,
   primary: { postgres: primary },
@@ -110,12 +109,12 @@ function tasks(situation: Situation): string[] {
   return view.servers.map((server) => assignmentFor(view, server).task.kind);
 }
 
-describe('safety in every small world', () => {
-  it('enumerates them', () => {
+describe('safety in all two-server states', () => {
+  it('enumerates every state', () => {
     expect([...worlds()]).to.have.length(6 * 16 * 16 * 2);
   });
 
-  it('S1: at most one server is told to be primary, and only the recorded one', () => {
+  it('S1: only the recorded primary is assigned the primary task', () => {
     for (const { name, situation } of worlds()) {
       const view = viewOf(situation, situation.state!);
       for (const server of view.servers) {
@@ -125,7 +124,7 @@ describe('safety in every small world', () => {
     }
   });
 
-  it('S1, S5: a new primary is named only when the old one has stopped and the new one has all of it', () => {
+  it('S1, S5: a new primary is recorded only when the old one has stopped and all WAL is replayed', () => {
     let named = 0;
     for (const { name, situation } of worlds()) {
       for (const next of written(situation)) {
@@ -141,10 +140,10 @@ describe('safety in every small world', () => {
         expect(compareLsn(to.replayedLsn, from.control!.endLsn), name).to.be.at.least(0);
       }
     }
-    expect(named, 'worlds in which a primary is named').to.be.greaterThan(0);
+    expect(named, 'states in which a new primary is recorded').to.be.greaterThan(0);
   });
 
-  it('S2: the term grows exactly when the primary changes', () => {
+  it('S2: the term increases exactly when the primary changes', () => {
     for (const { name, situation } of worlds()) {
       for (const next of written(situation)) {
         const before = situation.state!;
@@ -153,7 +152,7 @@ describe('safety in every small world', () => {
     }
   });
 
-  it('S4: nothing is initialised or cloned over a volume that is known, or was not seen empty', () => {
+  it('S4: only empty, unregistered volumes are initialized or cloned', () => {
     let filled = 0;
     for (const { name, situation } of worlds()) {
       const view = viewOf(situation, situation.state!);
@@ -172,20 +171,20 @@ describe('safety in every small world', () => {
     expect(filled).to.equal(0);
   });
 
-  it('never waits without saying for what', () => {
+  it('always gives a reason for waiting', () => {
     for (const { name, situation } of worlds()) {
       expect(decide(situation).because, name).to.not.equal('');
     }
   });
 });
 
-describe('an operator that dies', () => {
+describe('a new leading operator', () => {
   const successor = (situation: Situation, epoch: number): Situation => ({
     ...withState(situation, { leaderEpoch: epoch }),
     leaderEpoch: epoch,
   });
 
-  it('at any step of a switchover is replaced by one that finishes it', () => {
+  it('completes a switchover that was interrupted at any step', () => {
     const visited: Situation[] = [];
     settle(asked, (situation) => visited.push(situation));
     expect(visited.map(({ state }) => state?.change?.phase)).to.include.members([
@@ -201,7 +200,7 @@ describe('an operator that dies', () => {
     }
   });
 
-  it('at any step of the first start is replaced by one that goes on', () => {
+  it('continues a bootstrap that was interrupted at any step', () => {
     const visited: Situation[] = [];
     settle({ ...pair, state: null, observation: { ...pair.observation, reports: {} } }, (each) =>
       visited.push(each),

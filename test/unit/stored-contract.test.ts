@@ -1,4 +1,7 @@
-/** Goal: no program that would promote after one answer reads a record in which two are needed. */
+/**
+ * An earlier operator promotes after one roll call response, so it must never see a contract that
+ * requires two.
+ */
 import { expect } from 'chai';
 import { recordToStore, upgradedRecord } from '../../src/core/earlier-records';
 import { type Contract } from '../../src/core/protocol';
@@ -12,18 +15,18 @@ const withContract = (contract: Contract | null): ClusterState => ({
   ...running().state!,
   contract,
 });
-/** Through the store's JSON. */
+/** Serializes the state as the store would. */
 const stored = (state: ClusterState): ClusterState =>
   JSON.parse(JSON.stringify(recordToStore(NAME, state))) as ClusterState;
 const read = (record: ClusterState): ClusterState => upgradedRecord(NAME, record) as ClusterState;
 
 describe('a contract under which the primary may skip a peer', () => {
-  it('is none for a program that does not know that', () => {
+  it('appears as no contract to an earlier version', () => {
     expect(stored(withContract(butOne)).contract).to.equal(null);
     expect(stored(withContract(all)).contract).to.deep.equal(all);
   });
 
-  it('is read as it was written', () => {
+  it('survives a round trip', () => {
     for (const contract of [null, all, butOne]) {
       expect(read(stored(withContract(contract)))).to.deep.equal(withContract(contract));
     }
@@ -32,16 +35,16 @@ describe('a contract under which the primary may skip a peer', () => {
     );
   });
 
-  it('is forgotten when an operator has led that does not know it', () => {
+  it('is discarded after an earlier operator has been the leader', () => {
     const left = stored(withContract(butOne));
-    // It keeps fields that it does not know.
+    // An earlier operator preserves unknown fields.
     const taken = { ...left, leaderEpoch: left.leaderEpoch + 1 };
     expect(read(taken)).to.deep.equal({ ...withContract(null), leaderEpoch: taken.leaderEpoch });
     expect(read({ ...taken, contract: all }).contract).to.deep.equal(all);
     expect(read({ ...left, contract: all }).contract).to.deep.equal(all);
   });
 
-  it('stays when the command line of an earlier version has written a wish', () => {
+  it('is preserved when an earlier CLI writes a request', () => {
     const wish = { ...stored(withContract(butOne)), fenced: ['pg3'] };
     expect(read(wish).contract).to.deep.equal(butOne);
   });

@@ -1,6 +1,6 @@
 /**
- * Goal: no logical subscriber is ever ahead of a server that takes over, and none waits for a server that is
- * gone. Method: a healthy cluster of three whose primary has a failover slot, with one thing changed.
+ * Checks that a logical subscriber is never ahead of a promoted standby and never waits needlessly
+ * for an absent one. Each test modifies a healthy three-server cluster with a failover slot.
  */
 import { expect } from 'chai';
 import { assignmentIn } from '../../src/core/assignment';
@@ -56,7 +56,7 @@ function taskIn(situation: Situation, server: string): Partial<Extract<Task, { k
 const awaitedIn = (situation: Situation, server = 'pg1'): readonly string[] | null | undefined =>
   taskIn(situation, server).subscribersAwait;
 
-/** The primary sees these standbys and no others. */
+/** Limits the primary's streaming standbys to the given names. */
 function streaming(situation: Situation, names: readonly string[]): Situation {
   const postgres = situation.observation.reports['pg1']!.report.postgres as PrimaryReport;
   const standbys = postgres.standbys.filter(({ server }) => names.includes(server));
@@ -72,7 +72,7 @@ describe('logical subscribers', () => {
     ]);
   });
 
-  it('wait for the standbys that stream, and for nobody where there are none', () => {
+  it('wait only for streaming standbys', () => {
     expect(awaitedIn(quiet)).to.equal(undefined);
     expect(awaitedIn(subscribed)).to.deep.equal(['pgswarm_pg2', 'pgswarm_pg3']);
     expect(awaitedIn(streaming(subscribed, ['pg3']))).to.deep.equal(['pgswarm_pg3']);
@@ -81,11 +81,11 @@ describe('logical subscribers', () => {
     expect(awaitedIn(plain)).to.equal(undefined);
   });
 
-  it('wait for the same standbys from the first moment of a new primary on', () => {
+  it('wait for standbys immediately after a promotion', () => {
     expect(awaitedIn(subscribed, 'pg2')).to.deep.equal(['pgswarm_pg3']);
   });
 
-  it('wait as commits do where a failover counts on it', () => {
+  it('wait for missing synchronous standbys when commits do', () => {
     const wanted = { number: 1, names: ['pg2', 'pg3'] };
     const synchronous = { mode: 'any', number: 1, durability: 'required' } as const;
     const spec = withSpec(subscribed, { replication: { synchronous } });
@@ -94,14 +94,14 @@ describe('logical subscribers', () => {
     expect(awaitedIn(streaming(on, []))).to.deep.equal(['pgswarm_pg2', 'pgswarm_pg3']);
   });
 
-  it('wait for nobody where the instance does not understand it, or there are no copies', () => {
+  it('do not wait if slot synchronization is unsupported or disabled', () => {
     expect(awaitedIn(withReport(subscribed, 'pg1', { protocol: 8 }))).to.equal(undefined);
     const refused = { wal_level: 'logical', hot_standby_feedback: 'off' };
     const postgres = { ...POSTGRES, parameters: refused };
     expect(awaitedIn(withSpec(subscribed, { postgres }))).to.equal(null);
   });
 
-  it('are copied unless the spec refuses what it takes', () => {
+  it('have their slots synchronized unless the spec disables a prerequisite', () => {
     const logical = { wal_level: 'Logical' };
     expect(areSlotsCopied(logical, 17)).to.equal(true);
     expect(areSlotsCopied(logical, 16)).to.equal(false);
@@ -110,7 +110,7 @@ describe('logical subscribers', () => {
     expect(areSlotsCopied({ ...logical, hot_standby_feedback: 'on' }, 17)).to.equal(true);
   });
 
-  it('forbid a failover to whom they have not waited for until the end', () => {
+  it('prevent failover to a standby that they had stopped waiting for', () => {
     const lost = (awaited?: readonly string[]): readonly string[] => {
       const said = awaited === undefined ? {} : { subscribersAwait: awaited };
       return judgeCandidates(viewIn(withReport(subscribed, 'pg1', said))).fit.map(
@@ -128,7 +128,7 @@ describe('logical subscribers', () => {
     ]);
   });
 
-  it('decide between standbys with the same data', () => {
+  it('break a tie between standbys with the same LSN', () => {
     const without = withReport(subscribed, 'pg2', { logicalSlots: [] });
     expect(judgeCandidates(viewIn(without)).fit.map(({ server }) => server.name)).to.deep.equal([
       'pg3',
@@ -137,18 +137,18 @@ describe('logical subscribers', () => {
   });
 });
 
-describe('a logical slot from an earlier time as primary', () => {
+describe('a logical slot on a former primary', () => {
   const former = (own: Partial<LogicalSlotReport>, present: Partial<LogicalSlotReport>) => {
     const primary = withReport(subscribed, 'pg1', { logicalSlots: [{ ...COPY, ...present }] });
     const slot = { ...SLOT, active: false, ...own };
     return taskIn(withReport(primary, 'pg2', { logicalSlots: [slot] }), 'pg2').outdatedSlots;
   };
 
-  it('is dropped when its subscriber has read on elsewhere', () => {
+  it('is dropped once its subscriber has advanced on the new primary', () => {
     expect(former({}, { confirmedLsn: '0/2000100' })).to.deep.equal(['feed']);
   });
 
-  it('is dropped when it keeps another slot from being copied', () => {
+  it('is dropped if it blocks the synchronization of another slot', () => {
     const other = { ...SLOT, name: 'other' };
     const primary = withReport(subscribed, 'pg1', { logicalSlots: [COPY, other] });
     const standby = (logicalSlots: readonly LogicalSlotReport[]) =>
@@ -162,7 +162,7 @@ describe('a logical slot from an earlier time as primary', () => {
     ).to.equal(undefined);
   });
 
-  it('stays where nobody has read further, or a person has made the present one', () => {
+  it('is kept if its subscriber has not advanced or a user recreated the slot', () => {
     expect(former({}, {})).to.equal(undefined);
     expect(former({}, { confirmedLsn: '0/2000100', synced: false })).to.equal(undefined);
     expect(former({ synced: true }, { confirmedLsn: '0/2000100' })).to.equal(undefined);
@@ -175,12 +175,12 @@ describe('a switchover with logical subscribers', () => {
   const checkpointed = (situation: Situation): Situation =>
     round(withSpec(situation, { primary: 'pg2' })).situation;
 
-  it('waits until the target has a copy of every slot in use, but not for ever', () => {
+  it('waits, with a timeout, until all active slots are synchronized to the target', () => {
     expect(decide(checkpointed(subscribed)).rule).to.equal('switchover-stop');
     const waiting = checkpointed(incomplete);
     expect(decide(waiting)).to.include({
       rule: 'switchover-await-checkpoint',
-      because: 'pg2 is getting a copy of the logical replication slot feed',
+      because: 'waiting for logical replication slots to be synchronized to pg2: feed',
     });
     const { observation, nowMs } = waiting;
     const phaseSinceMs = nowMs - SLOTS_TIMEOUT_MS - 1;
@@ -191,17 +191,23 @@ describe('a switchover with logical subscribers', () => {
   it('names the slots that the target will not have, and why', () => {
     const said = (situation: Situation): string => leftBehindBy(viewIn(situation), 'pg2').join();
     expect(said(subscribed)).to.equal('');
-    expect(said(incomplete)).to.match(/slots \(feed\)\. pg2 has no copy of them yet\./);
+    expect(said(incomplete)).to.match(
+      /slots \(feed\)\. The slots have not been synchronized to pg2 yet\./,
+    );
     const plain = withReport(subscribed, 'pg1', {
       logicalSlots: [SLOT, { ...SLOT, name: 'old', failover: false }],
     });
-    expect(said(plain)).to.match(/slots \(old\)\. They were made without failover => true\./);
+    expect(said(plain)).to.match(
+      /slots \(old\)\. The slots were created without failover => true\./,
+    );
     const before = withSpec(plain, { postgres: { ...POSTGRES, version: 16 } });
-    expect(said(copied(before, []))).to.match(/slots \(feed, old\)\. PostgreSQL 16 has no copies/);
+    expect(said(copied(before, []))).to.match(
+      /slots \(feed, old\)\. PostgreSQL 16 cannot synchronize slots/,
+    );
     expect(forecast(withSpec(plain, { primary: 'pg2' })).leftBehind.join()).to.include('(old)');
   });
 
-  it('comes to an end in a plan, where the copies are made on the way', () => {
+  it('completes in a plan, which models slot synchronization', () => {
     const { lines } = forecast(withSpec(copied(subscribed, []), { primary: 'pg2' }));
     expect(lines.map(({ rule }) => rule)).to.include('switchover-promote');
   });

@@ -1,7 +1,7 @@
 /**
- * Goal: the synchronous set follows the spec and the standbys, quickly where commits wait and not at
- * all where nothing is known. Method: a healthy cluster of three with one thing changed, and the
- * rule that must decide. That the way itself is safe is shown in sync.test.ts.
+ * Checks that the synchronous set adapts to the spec and the standbys, and stays unchanged without
+ * fresh reports. Each case modifies a healthy three-server cluster and names the rule that must
+ * decide. sync.test.ts covers the safety of the transitions.
  */
 import { expect } from 'chai';
 import { type PrimaryReport, type SyncSet } from '../../src/core/protocol';
@@ -50,12 +50,12 @@ function withPrimary(situation: Situation, changes: Partial<PrimaryReport>): Sit
   return withReport(situation, 'pg1', { postgres: { ...(postgres as PrimaryReport), ...changes } });
 }
 
-/** The record says so, and PostgreSQL has it. */
+/** Applies the synchronous state to both the state record and PostgreSQL. */
 function inForce(situation: Situation, sync: SyncState): Situation {
   return withPrimary(withState(situation, { sync }), { syncNames: renderSyncNames(sync.wanted) });
 }
 
-/** Two servers, and commits are on both. */
+/** Returns a two-server cluster with synchronous replication. */
 function pairOn(synchronous: SynchronousSpec): Situation {
   const pair = withSpec(withSynchronous(asynchronous, synchronous), {
     servers: SERVERS.slice(0, 2),
@@ -63,7 +63,7 @@ function pairOn(synchronous: SynchronousSpec): Situation {
   return inForce(pair, { wanted: ONE, guaranteed: ONE, barrier: null });
 }
 
-/** The primary sees only these, each flushed up to a position. */
+/** Sets the primary's streaming standbys and their flush LSNs. */
 function streaming(situation: Situation, flushed: Record<string, string>): Situation {
   return withPrimary(situation, {
     standbys: Object.entries(flushed).map(([server, lsn]) => ({
@@ -80,11 +80,11 @@ interface Found {
   readonly rule: string | null;
   readonly because: string;
   readonly next: ClusterState | null;
-  /** Of the rules that wait, up to the one that decides. */
+  /** The condition reasons of the waiting rules that precede the deciding rule. */
   readonly reasons: readonly string[];
 }
 
-/** As `decide` reads the table: the first that has something to do, or else the first that waits. */
+/** Like `decide`, returns the first rule with steps, or else the first waiting rule. */
 function decided(situation: Situation): Found {
   const view = viewOf(situation, stateOf(situation));
   const waiting: { rule: string; because: string }[] = [];
@@ -119,38 +119,39 @@ const CASES: readonly Case[] = [
 
   // From asynchronous to synchronous.
   {
-    name: 'it is declared: the record first',
+    name: 'enabling updates the state record first',
     situation: asked,
     rule: 'sync-change',
-    because: /waits for no standby, and is to wait for 1 of pg2, pg3/,
+    because: /from no standby to 1 of pg2, pg3/,
     sync: begun,
   },
   {
     name: 'PostgreSQL has not reloaded yet',
     situation: withState(asked, { sync: begun }),
     rule: 'sync-changing',
-    because: /when pg1 has confirmed that they wait for it; until then a failover needs a person/,
+    because:
+      /once pg1 has applied the new synchronous_standby_names; until then, failover requires manual intervention/,
     reasons: ['SyncChanging'],
   },
   {
-    name: 'it has just reloaded',
+    name: 'PostgreSQL has just reloaded',
     situation: withPrimary(inForce(asked, begun), { syncNames: null }),
     rule: 'sync-changing',
   },
   {
-    name: 'a checkpoint is busy',
+    name: 'a checkpoint is in progress',
     situation: withPrimary(inForce(asked, begun), { isSyncInForce: false }),
     rule: 'sync-changing',
   },
   {
-    name: 'it is in force: the barrier',
+    name: 'the new set is in effect',
     situation: inForce(asked, begun),
     rule: 'sync-barrier',
-    because: /ends at 0\/3000000/,
+    because: /after LSN 0\/3000000/,
     sync: { ...begun, barrier: LSN },
   },
   {
-    name: 'nobody has flushed the barrier',
+    name: 'no standby has flushed the barrier',
     situation: streaming(inForce(asked, { ...begun, barrier: LSN }), {
       pg2: '0/2FFFFFF',
       pg3: '0/2FFFFFF',
@@ -160,7 +161,7 @@ const CASES: readonly Case[] = [
     reasons: ['SyncChanging'],
   },
   {
-    name: 'one has: enough',
+    name: 'enough standbys have flushed the barrier',
     situation: streaming(inForce(asked, { ...begun, barrier: LSN }), {
       pg2: LSN,
       pg3: '0/2FFFFFF',
@@ -170,24 +171,24 @@ const CASES: readonly Case[] = [
     sync: { wanted: BOTH, guaranteed: BOTH, barrier: null },
   },
   {
-    name: 'one that has replayed WAL of its own does not count',
+    name: 'a standby with stray WAL is excluded',
     situation: withReport(on, 'pg3', { strayLsn: '0/2000000' }),
     rule: 'sync-change',
     sync: leaving,
   },
   {
-    name: 'required, and there is no other one: writes go on waiting for it',
+    name: 'required, and the only standby has stray WAL',
     situation: withReport(pairOn(REQUIRED), 'pg2', { strayLsn: '0/2000000' }),
     rule: null,
   },
   {
-    name: 'preferred, and there is no other one: nothing to wait for',
+    name: 'preferred, and the only standby has stray WAL',
     situation: withReport(pairOn(ANY), 'pg2', { strayLsn: '0/2000000' }),
     rule: 'sync-change',
     sync: { wanted: null, guaranteed: null, barrier: null },
   },
   {
-    name: 'a laggard does not join',
+    name: 'a lagging standby does not join',
     situation: streaming(
       withPrimary(asked, { lsn: `0/${(0x3000000 + JOIN_LAG_BYTES_MAX).toString(16)}` }),
       { pg2: '0/3000001', pg3: LSN },
@@ -196,14 +197,15 @@ const CASES: readonly Case[] = [
     sync: { ...begun, wanted: ONE },
   },
   {
-    name: 'preferred, and nobody streams: nothing to wait for',
+    name: 'preferred, and no standby is streaming',
     situation: streaming(asked, {}),
     rule: 'sync-reduced',
-    because: /waits for no standby, 1 is declared: a failover may lose/,
+    because:
+      /wait for no standby, but the spec requires 1 synchronous standby; a failover may lose/,
     reasons: ['SyncReduced'],
   },
   {
-    name: 'required, and nobody streams: writes are to wait',
+    name: 'required, and no standby is streaming',
     situation: streaming(withSynchronous(asynchronous, REQUIRED), {}),
     rule: 'sync-change',
     sync: begun,
@@ -211,7 +213,7 @@ const CASES: readonly Case[] = [
 
   // Standbys come and go.
   {
-    name: 'a connection blinks while the other standby streams',
+    name: 'one standby disconnects briefly while the other streams',
     situation: streaming(on, { pg2: LSN }),
     rule: null,
     reasons: [],
@@ -223,13 +225,13 @@ const CASES: readonly Case[] = [
     sync: leaving,
   },
   {
-    name: 'it comes back before the smaller set is guaranteed',
+    name: 'a standby returns before the smaller set is guaranteed',
     situation: inForce(asked, leaving),
     rule: 'sync-change',
     sync: { wanted: BOTH, guaranteed: BOTH, barrier: null },
   },
   {
-    name: 'commits wait: who does not stream leaves at once',
+    name: 'a standby that blocks commits is removed immediately',
     situation: streaming(inForce(asked, { wanted: ONE, guaranteed: ONE, barrier: null }), {
       pg3: LSN,
     }),
@@ -237,17 +239,18 @@ const CASES: readonly Case[] = [
     sync: { wanted: { number: 1, names: ['pg3'] }, guaranteed: BOTH, barrier: null },
   },
   {
-    name: 'preferred, the last one is gone: writes go on',
+    name: 'preferred, and the last standby disconnects',
     situation: streaming(on, {}),
     rule: 'sync-change',
-    because: /is to wait for no standby/,
+    because: /to no standby/,
     sync: { wanted: null, guaranteed: null, barrier: null },
   },
   {
-    name: 'required, the last one is gone: writes wait',
+    name: 'required, and the last standby disconnects',
     situation: streaming(withSynchronous(on, REQUIRED), {}),
     rule: 'sync-standby-missing',
-    because: /writes wait: 1 of pg2, pg3 must have each commit, and pg2 and pg3 do not stream/,
+    because:
+      /writes are blocked: each commit must reach 1 of pg2, pg3, but pg2 and pg3 are not streaming/,
     reasons: ['SyncStandbyMissing'],
   },
   {
@@ -257,19 +260,19 @@ const CASES: readonly Case[] = [
       { ...ANY, number: 2 },
     ),
     rule: 'sync-reduced',
-    because: /waits for pg2, 2 are declared/,
+    because: /wait for pg2, but the spec requires 2/,
     reasons: ['SyncReduced'],
   },
 
   // The spec changes.
   {
-    name: 'it is not declared any more',
+    name: 'synchronous replication is disabled',
     situation: withSynchronous(on, null),
     rule: 'sync-change',
     sync: { wanted: null, guaranteed: null, barrier: null },
   },
   {
-    name: 'another mode: the one of highest priority',
+    name: 'mode first selects the highest priority',
     situation: withSpec(withSynchronous(on, { ...ANY, mode: 'first' }), {
       failover: { ...spec().failover, priorities: { pg3: 200 } },
     }),
@@ -277,19 +280,19 @@ const CASES: readonly Case[] = [
     sync: { wanted: { number: 1, names: ['pg3'] }, guaranteed: BOTH, barrier: null },
   },
   {
-    name: 'another number',
+    name: 'the number changes',
     situation: withSynchronous(on, { ...ANY, number: 2 }),
     rule: 'sync-change',
     sync: { wanted: { ...BOTH, number: 2 }, guaranteed: BOTH, barrier: null },
   },
   {
-    name: 'a server is removed that still streams',
+    name: 'a streaming server is removed',
     situation: withSpec(on, { servers: SERVERS.slice(0, 2) }),
     rule: 'sync-change',
     sync: leaving,
   },
 
-  // When nothing may be decided.
+  // In these cases, the set must not change.
   {
     name: 'the last change has not reached PostgreSQL',
     situation: withPrimary(withReport(streaming(on, {}), 'pg3', null), {
@@ -298,12 +301,12 @@ const CASES: readonly Case[] = [
     rule: 'sync-standby-missing',
   },
   {
-    name: 'the primary is silent',
+    name: 'the primary is not reporting',
     situation: withReport(asked, 'pg1', null),
     rule: 'sync-reduced',
   },
   {
-    name: 'the primary has not heard of this term',
+    name: 'the primary is still in an earlier term',
     situation: withState(asked, { term: stateOf(asked).term + 1 }),
     rule: 'sync-reduced',
   },
@@ -315,7 +318,7 @@ const CASES: readonly Case[] = [
     rule: 'sync-reduced',
   },
   {
-    name: 'a change of role is under way',
+    name: 'a role change is in progress',
     situation: withState(streaming(on, {}), {
       change: {
         id: '1.1',
@@ -346,24 +349,24 @@ describe('the rules of synchronous replication', () => {
     });
   }
 
-  it('names somebody to PostgreSQL where a commit must wait, whoever is there', () => {
+  it('never produce an empty set if durability is required', () => {
     const stray = withReport(pairOn(REQUIRED), 'pg2', { strayLsn: '0/2000000' });
     const { wanted } = syncOfNewPrimary(viewOf(stray, stateOf(stray)), 'pg1');
     expect(renderSyncNames(wanted)).to.equal('ANY 1 ("pg2")');
   });
 
-  it('are all reached', () => {
+  it('are all covered', () => {
     const reached = new Set(CASES.map(({ rule }) => rule));
     for (const { id } of synchronousRules) expect(reached, id).to.include(id);
   });
 
-  it('write an event for what people should know, and none for a barrier', () => {
+  it('record events for changes and guarantees, but not for barriers', () => {
     const messages = (situation: Situation): readonly string[] =>
       decided(situation)
         .next!.events.slice(stateOf(situation).events.length)
         .map(({ message }) => message);
     expect(messages(asked)).to.deep.equal([
-      'commits are to wait for 1 of pg2, pg3, before for no standby',
+      'changing the synchronous standbys from no standby to 1 of pg2, pg3',
     ]);
     expect(messages(inForce(asked, begun))).to.deep.equal([]);
     expect(messages(inForce(asked, { ...begun, barrier: LSN }))).to.deep.equal([
@@ -371,7 +374,7 @@ describe('the rules of synchronous replication', () => {
     ]);
   });
 
-  it('lead from any declaration to its guarantee, and then rest', () => {
+  it('converge to a guaranteed set for every configuration', () => {
     for (const synchronous of [ANY, REQUIRED, { ...ANY, number: 2 }, null]) {
       const { situation } = settle(withSynchronous(on, synchronous));
       const { wanted, guaranteed, barrier } = stateOf(situation).sync;
@@ -396,12 +399,12 @@ describe('after a change of primary', () => {
     expect(decided(since(RECONNECT_MS)).rule).to.equal('sync-change');
   });
 
-  it('a clock that was put back does not give them for ever', () => {
+  it('a backward clock step does not extend the grace period', () => {
     expect(decided(since(-60_000)).rule).to.equal('sync-change');
   });
 });
 
-describe('the set that a new primary begins with', () => {
+describe('the initial synchronous set of a new primary', () => {
   const change = (kind: 'switchover' | 'failover', situation = on): SyncState => {
     const stopped = withReport(situation, 'pg1', {
       postgres: { state: 'stopped', control: null, standbySignal: false },
@@ -429,19 +432,19 @@ describe('the set that a new primary begins with', () => {
     barrier: null,
   });
 
-  it('has the old primary of a switchover, which comes right back', () => {
+  it('includes the old primary after a switchover', () => {
     expect(change('switchover')).to.deep.equal(begins('pg1', 'pg3'));
   });
 
-  it('has not the old primary of a failover', () => {
+  it('excludes the old primary after a failover', () => {
     expect(change('failover')).to.deep.equal(begins('pg3'));
   });
 
-  it('is empty when nobody is left and it is only preferred', () => {
+  it('is empty if no standby remains and durability is preferred', () => {
     expect(change('failover', withReport(on, 'pg3', null)).wanted).to.equal(null);
   });
 
-  it('waits for anybody when nobody is left and it is required', () => {
+  it('includes all standbys if none is running and durability is required', () => {
     const situation = withReport(withSynchronous(on, REQUIRED), 'pg3', null);
     expect(change('failover', situation)).to.deep.equal(begins('pg1', 'pg3'));
   });

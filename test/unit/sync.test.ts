@@ -1,8 +1,7 @@
 /**
- * Goal: no acknowledged commit is lost by a failover, whatever set commits wait for, and whenever
- * the primary dies on the way to another one (S3). Method: tables for the decisions, and for the way
- * every state of a small world (support/sync-world.ts), for clusters of two to five servers. Each
- * rule of the way is broken once, to see that the exploration finds it.
+ * Checks that a failover loses no acknowledged commit at any point during a change of the
+ * synchronous set (S3). The tests explore every state of a small model (support/sync-world.ts) with
+ * two to five servers. Mutants verify that the exploration detects protocol errors.
  */
 import { expect } from 'chai';
 import { type SyncSet } from '../../src/core/protocol';
@@ -31,7 +30,7 @@ import {
   type Protocol,
 } from '../support/sync-world';
 
-/** `1 of pg2 pg3` */
+/** Parses a set such as `1 of pg2 pg3`. */
 function set(text: string): SyncSet {
   const [number, names] = text.split(' of ') as [string, string];
   return { number: Number(number), names: names.split(' ') };
@@ -43,7 +42,7 @@ describe('synchronous_standby_names', () => {
     expect(renderSyncNames(set('1 of any pg-2'))).to.equal('ANY 1 ("any", "pg-2")');
   });
 
-  it('is told to people in their words', () => {
+  it('has a readable description', () => {
     expect(describeSet(null)).to.equal('no standby');
     expect(describeSet(set('1 of pg2'))).to.equal('pg2');
     expect(describeSet(set('2 of pg2 pg3'))).to.equal('pg2 and pg3');
@@ -57,7 +56,7 @@ describe('a server that is removed', () => {
     sync: { wanted, guaranteed, barrier: null },
   });
 
-  it('counts until it is in neither set', () => {
+  it('is relied on until it has left both sets', () => {
     expect(isInSyncSet(state(null, null), 'pg2')).to.equal(false);
     expect(isInSyncSet(state(set('1 of pg2'), null), 'pg2')).to.equal(true);
     expect(isInSyncSet(state(set('1 of pg3'), set('1 of pg2 pg3')), 'pg2')).to.equal(true);
@@ -79,29 +78,29 @@ describe('the quorum of a failover', () => {
     {
       guaranteed: set('1 of pg2'),
       answered: ['pg3'],
-      missing: 'every commit is on pg2, so pg2 must answer first; missing: pg2',
+      missing: 'every commit is on pg2, so failover requires a response from pg2; missing: pg2',
     },
     {
       guaranteed: set('1 of pg2 pg3'),
       answered: ['pg3'],
       missing:
-        'a commit may be on no more than 1 of pg2, pg3, so pg2 and pg3 must answer first; missing: pg2',
+        'a commit may exist on only 1 of pg2, pg3, so failover requires a response from pg2 and pg3; missing: pg2',
     },
     {
       guaranteed: set('2 of pg2 pg3 pg4'),
       answered: ['pg3', 'pg5'],
       missing:
-        'a commit may be on no more than 2 of pg2, pg3, pg4, so 2 of pg2, pg3, pg4 must answer first; missing: pg2, pg4',
+        'a commit may exist on only 2 of pg2, pg3, pg4, so failover requires a response from 2 of pg2, pg3, pg4; missing: pg2, pg4',
     },
     {
       guaranteed: set('2 of pg2 pg3'),
       answered: [],
       missing:
-        'every commit is on pg2 and pg3, so 1 of pg2, pg3 must answer first; missing: pg2, pg3',
+        'every commit is on pg2 and pg3, so failover requires a response from 1 of pg2, pg3; missing: pg2, pg3',
     },
   ];
   for (const { guaranteed, answered, missing } of CASES) {
-    const name = `${describeSet(guaranteed)}, and ${answered.join(', ') || 'nobody'} answers`;
+    const name = `${describeSet(guaranteed)}, with responses from ${answered.join(', ') || 'no standby'}`;
     it(`${name}: ${missing || 'enough'}`, () => {
       expect(failoverQuorum(guaranteed, answered)).to.deep.equal({
         isEnough: missing === '',
@@ -110,12 +109,15 @@ describe('the quorum of a failover', () => {
     });
   }
 
-  it('is never nobody, even for a set that can acknowledge nothing', () => {
+  it('requires at least one response, even for an unsatisfiable set', () => {
     expect(failoverQuorum(set('3 of pg2'), []).isEnough).to.equal(false);
   });
 });
 
-/** `pg2` streams; `~` is too far behind to join; `?` runs, but does not stream; `-` is gone; `*0` priority. */
+/**
+ * Parses standbys. A plain name is streaming; the suffix `~` means lagging, `?` not streaming and
+ * `-` down. `*N` sets the priority.
+ */
 function candidates(text: string): SyncCandidate[] {
   return text.split(' ').map((word) => {
     const [, name = '', mark = '', priority = '100'] = /^(\w+)([~?-]?)(?:\*(\d+))?$/.exec(word)!;
@@ -130,7 +132,7 @@ function candidates(text: string): SyncCandidate[] {
   });
 }
 
-describe('the set that the spec calls for', () => {
+describe('the target synchronous set', () => {
   const any = (number: number): SynchronousSpec => ({
     mode: 'any',
     number,
@@ -152,9 +154,19 @@ describe('the set that the spec calls for', () => {
 
   const CASES: readonly Case[] = [
     { name: 'asynchronous', spec: null, standbys: 'pg2', now: '1 of pg2', wants: null },
-    { name: 'any: all that stream', spec: any(1), standbys: 'pg2 pg3', wants: '1 of pg2 pg3' },
+    {
+      name: 'any: includes all streaming standbys',
+      spec: any(1),
+      standbys: 'pg2 pg3',
+      wants: '1 of pg2 pg3',
+    },
     { name: 'sorted', spec: any(1), standbys: 'pg3 pg2', wants: '1 of pg2 pg3' },
-    { name: 'any: a laggard stays out', spec: any(1), standbys: 'pg2 pg3~', wants: '1 of pg2' },
+    {
+      name: 'any: excludes a lagging standby',
+      spec: any(1),
+      standbys: 'pg2 pg3~',
+      wants: '1 of pg2',
+    },
     {
       name: 'any: a member may lag',
       spec: any(1),
@@ -163,7 +175,7 @@ describe('the set that the spec calls for', () => {
       wants: '1 of pg2 pg3',
     },
     {
-      name: 'any: a member that blinks stays while commits do not wait for it',
+      name: 'any: keeps a disconnected member that does not block commits',
       spec: any(1),
       standbys: 'pg2 pg3?',
       now: '1 of pg2 pg3',
@@ -177,21 +189,21 @@ describe('the set that the spec calls for', () => {
       wants: '1 of pg2',
     },
     {
-      name: 'any: who does not stream leaves when commits wait',
+      name: 'any: removes a disconnected member that blocks commits',
       spec: any(2),
       standbys: 'pg2 pg3? pg4',
       now: '2 of pg2 pg3',
       wants: '2 of pg2 pg4',
     },
     {
-      name: 'any, preferred: fewer when there are fewer',
+      name: 'any, preferred: shrinks when a standby fails',
       spec: any(2),
       standbys: 'pg2 pg3-',
       now: '2 of pg2 pg3',
       wants: '1 of pg2',
     },
     {
-      name: 'any, preferred: more again',
+      name: 'any, preferred: grows when a standby returns',
       spec: any(2),
       standbys: 'pg2 pg3',
       now: '1 of pg2',
@@ -211,13 +223,13 @@ describe('the set that the spec calls for', () => {
       wants: '1 of pg2',
     },
     {
-      name: 'who is never promoted is left out',
+      name: 'excludes a standby with priority 0',
       spec: any(1),
       standbys: 'pg2 pg3*0',
       wants: '1 of pg2',
     },
     {
-      name: 'who is never promoted must do when there are not enough others',
+      name: 'includes a standby with priority 0 if there are too few others',
       spec: any(2),
       standbys: 'pg2 pg3*0',
       wants: '2 of pg2 pg3',
@@ -229,34 +241,34 @@ describe('the set that the spec calls for', () => {
       wants: '1 of pg3',
     },
     {
-      name: 'first: then the name',
+      name: 'first: breaks ties by name',
       spec: first(2),
       standbys: 'pg4 pg3 pg2',
       wants: '2 of pg2 pg3',
     },
     {
-      name: 'first: the next one steps in',
+      name: 'first: falls back to the next standby',
       spec: first(1),
       standbys: 'pg2? pg3',
       now: '1 of pg2',
       wants: '1 of pg3',
     },
     {
-      name: 'first: and out again, once the better one is close',
+      name: 'first: returns to the preferred standby once it has caught up',
       spec: first(1),
       standbys: 'pg2 pg3',
       now: '1 of pg3',
       wants: '1 of pg2',
     },
     {
-      name: 'first: but not before',
+      name: 'first: does not return to a lagging standby',
       spec: first(1),
       standbys: 'pg2~ pg3',
       now: '1 of pg3',
       wants: '1 of pg3',
     },
     {
-      name: 'required, nobody streams yet: writes wait for any of all',
+      name: 'required: lists all standbys if none is streaming',
       spec: required(any(1)),
       standbys: 'pg2? pg3-',
       wants: '1 of pg2 pg3',
@@ -269,7 +281,7 @@ describe('the set that the spec calls for', () => {
       wants: '2 of pg2 pg3',
     },
     {
-      name: 'required: another one steps in',
+      name: 'required: replaces a failed standby',
       spec: required(any(1)),
       standbys: 'pg2- pg3',
       now: '1 of pg2',
@@ -283,20 +295,20 @@ describe('the set that the spec calls for', () => {
       wants: '2 of pg2 pg3',
     },
     {
-      name: 'required: a server that is not declared any more does not stay',
+      name: 'required: drops a server that is no longer in the spec',
       spec: required(any(1)),
       standbys: 'pg2- pg3-',
       now: '1 of pg9',
       wants: '1 of pg2 pg3',
     },
     {
-      name: 'required, first: those that run before those that do not',
+      name: 'required, first: prefers running standbys',
       spec: required(first(1)),
       standbys: 'pg2- pg3?',
       wants: '1 of pg3',
     },
     {
-      name: 'required: from any to first although nobody streams',
+      name: 'required: changes from any to first even if no standby is streaming',
       spec: required(first(1)),
       standbys: 'pg2- pg3-',
       now: '1 of pg2 pg3',
@@ -311,7 +323,7 @@ describe('the set that the spec calls for', () => {
     });
   }
 
-  it('once reached is called for again: all of the table', () => {
+  it('is stable once reached', () => {
     for (const { spec, standbys, now } of CASES) {
       const all = candidates(standbys);
       const once = targetSet(spec, all, now === undefined ? null : set(now));
@@ -319,7 +331,7 @@ describe('the set that the spec calls for', () => {
     }
   });
 
-  it('has for a new primary those that run, though none streams from it yet', () => {
+  it('includes running standbys for a new primary before they stream', () => {
     expect(firstSet(any(1), candidates('pg1- pg3?'))).to.deep.equal(set('1 of pg3'));
     expect(firstSet(any(1), candidates('pg1- pg3-'))).to.equal(null);
     expect(firstSet(required(any(1)), candidates('pg1- pg3-'))).to.deep.equal(set('1 of pg1 pg3'));
@@ -328,7 +340,7 @@ describe('the set that the spec calls for', () => {
   });
 });
 
-describe('from one synchronous set to another', () => {
+describe('changing the synchronous set', () => {
   const A = set('1 of pg2');
   const B = set('1 of pg3 pg4');
   const seen = (inForce: SyncSet | null, flushed: Record<string, string> = {}): SyncSeen => ({
@@ -347,7 +359,7 @@ describe('from one synchronous set to another', () => {
   const changed = { wanted: B, guaranteed: set('1 of pg2 pg3 pg4'), barrier: null };
   const barred = { ...changed, barrier: '0/50' };
 
-  it('writes the union, the barrier, the new guarantee, and then rests', () => {
+  it('records the union, the barrier and the new guarantee in order', () => {
     expect(nextSyncStep(on, B, seen(A))).to.deep.equal({ kind: 'change', next: changed });
     expect(nextSyncStep(changed, B, seen(A))).to.deep.equal({ kind: 'await-reload' });
     expect(nextSyncStep(changed, B, seen(B))).to.deep.equal({ kind: 'barrier', next: barred });
@@ -362,18 +374,18 @@ describe('from one synchronous set to another', () => {
     expect(nextSyncStep(settledOn(B), B, seen(B))).to.deep.equal({ kind: 'steady' });
   });
 
-  it('takes the smaller number on the way', () => {
+  it('guarantees the smaller number during the transition', () => {
     const { next } = nextSyncStep(settledOn(set('2 of pg2 pg3')), A, seen(set('2 of pg2 pg3'))) as {
       next: unknown;
     };
     expect(next).to.deep.include({ guaranteed: set('1 of pg2 pg3') });
   });
 
-  it('gives up every guarantee at once on the way to asynchronous', () => {
+  it('drops the guarantee immediately when switching to asynchronous replication', () => {
     expect(nextSyncStep(on, null, seen(A))).to.deep.equal({ kind: 'change', next: ASYNCHRONOUS });
   });
 
-  it('has no guarantee on the way from asynchronous, nor at the begin of a term', () => {
+  it('starts without a guarantee when enabled or in a new term', () => {
     const begun = syncOfTerm(B);
     expect(begun).to.deep.equal({ wanted: B, guaranteed: null, barrier: null });
     expect(nextSyncStep(ASYNCHRONOUS, B, seen(null))).to.deep.equal({
@@ -390,11 +402,11 @@ describe('from one synchronous set to another', () => {
     expect(nextSyncStep(changed, B, checkpointing)).to.deep.equal({ kind: 'await-reload' });
   });
 
-  it('does not change again what PostgreSQL does not have yet', () => {
+  it('waits for PostgreSQL to apply one change before starting another', () => {
     expect(nextSyncStep(changed, A, seen(A))).to.deep.equal({ kind: 'await-reload' });
   });
 
-  it('may change again before the barrier is reached, with an ever wider guarantee', () => {
+  it('widens the guaranteed set if the target changes before the barrier is reached', () => {
     const C = set('2 of pg3 pg5');
     expect(nextSyncStep(barred, C, seen(B))).to.deep.equal({
       kind: 'change',
@@ -409,8 +421,8 @@ describe('from one synchronous set to another', () => {
   });
 });
 
-describe('every state on the way', () => {
-  /** The first loss that is found on any way between two sets. */
+describe('the transition protocol', () => {
+  /** Returns the first data loss found in any transition between two sets. */
   const lossWith = (protocol: Partial<Protocol>, max = 3): string | null => {
     for (const { standbys, a, b } of allPairs(max)) {
       const { loss } = explore({ standbys, from: settledOn(a), targets: [b], protocol });
@@ -424,11 +436,11 @@ describe('every state on the way', () => {
       const way = `${describeSet(a)} → ${describeSet(b)}`;
       const found = explore({ standbys, from: settledOn(a), targets: [b] });
       expect(found.loss, way).to.equal(null);
-      expect(found.records, `${way} arrives`).to.deep.include(settledOn(b));
+      expect(found.records, `${way} converges`).to.deep.include(settledOn(b));
     }
   });
 
-  it('keeps it at the begin of a term, with old commits on the new primary alone', () => {
+  it('loses no commit in a new term, when earlier commits exist only on the new primary', () => {
     for (const { standbys, a, b } of allPairs(3)) {
       if (a !== null || b === null) continue;
       const found = explore({ standbys, from: syncOfTerm(b), targets: [b] });
@@ -437,7 +449,7 @@ describe('every state on the way', () => {
     }
   });
 
-  it('keeps it while the target changes at any moment and reports come late', () => {
+  it('loses no commit when the target changes arbitrarily and reports are delayed', () => {
     const standbys = ['pg2', 'pg3'];
     const targets = allSets(standbys);
     const found = explore({ standbys, from: ASYNCHRONOUS, targets, areReportsLate: true });
@@ -447,7 +459,7 @@ describe('every state on the way', () => {
     }
   });
 
-  it('needs the whole union: any smaller number of it may be all that have a commit', () => {
+  it('needs the whole union, because any minimal subset may hold the only copies of a commit', () => {
     for (const { standbys, a, b } of allPairs(3)) {
       if (a === null || b === null) continue;
       const number = Math.min(a.number, b.number);
@@ -459,7 +471,7 @@ describe('every state on the way', () => {
   });
 
   const MUTANTS: Record<string, Partial<Protocol>> = {
-    'PostgreSQL is told before the record is written': {
+    'PostgreSQL is reconfigured before the record is written': {
       told: (_, target) => target,
       next: (sync, target, seen) => {
         const isBehind = !isSameSet(target, sync.wanted);
@@ -476,7 +488,7 @@ describe('every state on the way', () => {
         return step.kind === 'change' ? { ...step, next: settledOn(target) } : step;
       },
     },
-    'the larger number is guaranteed on the way': {
+    'the larger number is guaranteed during the transition': {
       next: (sync, target, seen) => {
         const step = nextSyncStep(sync, target, seen);
         if (step.kind !== 'change' || step.next.guaranteed === null) return step;
@@ -484,7 +496,7 @@ describe('every state on the way', () => {
         return { ...step, next: { ...step.next, guaranteed: { ...step.next.guaranteed, number } } };
       },
     },
-    'the weaker set is guaranteed on the way, when the other implies it': {
+    'the weaker of two sets is guaranteed instead of their union': {
       next: (sync, target, seen) => {
         const step = nextSyncStep(sync, target, seen);
         if (step.kind !== 'change' || step.next.guaranteed === null) return step;
@@ -499,7 +511,7 @@ describe('every state on the way', () => {
         return step.kind === 'barrier' ? { kind: 'guarantee', next: settledOn(target) } : step;
       },
     },
-    'one standby less has to reach the barrier': {
+    'too few standbys have to reach the barrier': {
       next: (sync, target, seen) => {
         const step = nextSyncStep(sync, target, seen);
         return step.kind === 'await-flush' && sync.wanted!.names.length > step.behind.length
@@ -516,7 +528,7 @@ describe('every state on the way', () => {
     'the checkpointer is not waited for': {
       report: (file, all) => ({ ...PROTOCOL.report(file, all), isSyncInForce: true }),
     },
-    'a failover asks one server less': {
+    'the failover quorum is one server too small': {
       quorum: (guaranteed, answered) =>
         failoverQuorum(guaranteed && { ...guaranteed, number: guaranteed.number + 1 }, answered),
     },
@@ -528,14 +540,14 @@ describe('every state on the way', () => {
     });
   }
 
-  it('loses a commit when a set is changed again before PostgreSQL has it', () => {
+  it('loses a commit when a set is changed again before PostgreSQL has applied it', () => {
     const hasty: Partial<Protocol> = {
       next: (sync, target, seen) =>
         isSameSet(sync.wanted, target)
           ? nextSyncStep(sync, target, seen)
           : nextSyncStep(sync, target, { ...seen, syncNames: renderSyncNames(sync.wanted) }),
     };
-    expect(lossWith(hasty), 'a single change shows nothing').to.equal(null);
+    expect(lossWith(hasty), 'a single change does not expose the defect').to.equal(null);
     const [from, other] = [set('1 of pg2'), set('1 of pg3')];
     const standbys = ['pg2', 'pg3'];
     const found = explore({
@@ -548,7 +560,7 @@ describe('every state on the way', () => {
   });
 });
 
-/** Whether having `a` means having `b`. */
+/** Whether every commit that satisfies `a` also satisfies `b`. */
 const implies = (a: SyncSet, b: SyncSet): boolean =>
   a.number - a.names.filter((name) => !b.names.includes(name)).length >= b.number;
 

@@ -1,6 +1,6 @@
 /**
- * Goal: a leader that has been replaced writes nothing any more, whatever it believes of itself.
- * Method: two controllers over one store, the first of which was frozen and thinks that it leads.
+ * Checks that a replaced leading operator can no longer write. Two controllers share one store, and
+ * the first still considers itself the leader.
  */
 import { expect } from 'chai';
 import sinon from 'sinon';
@@ -17,7 +17,7 @@ import { running, withSpec } from '../support/world';
 const CLUSTER = 'orders';
 const pair = running();
 
-describe('taking a cluster over', () => {
+describe('an operator takeover', () => {
   const started: ClusterController[] = [];
   let store: MemoryStore;
 
@@ -73,17 +73,17 @@ describe('taking a cluster over', () => {
     expect((await state()).leaderEpoch).to.equal(7);
   });
 
-  it('writes nothing when another one has taken over while it was reading', async () => {
+  it('writes nothing if another operator took over during the read', async () => {
     await lead(3);
     const problem = await lead(2).catch((error: unknown) => (error as Error).message);
-    expect(problem).to.match(/does not lead any more/);
+    expect(problem).to.match(/is no longer the leader/);
     expect((await state()).leaderEpoch).to.equal(3);
   });
 
-  it('ends the writing of the leader before, even when it has read the record again', async () => {
+  it("blocks the previous leader's writes, even after it reloads the record", async () => {
     const old = await lead(2);
     await lead(3);
-    // The user asks for a switchover; both are told everything.
+    // The user requests a switchover, which both controllers can see.
     const spec = (await store.read(specRecordName(CLUSTER)))!;
     await store.update(spec, withSpec(pair, { primary: 'pg2' }).record);
     const update = sinon.spy(store, 'update');
@@ -91,7 +91,7 @@ describe('taking a cluster over', () => {
     reportAll(old, 2);
     await eventually(() => {
       const condition = old.status()?.conditions.find(({ type }) => type === 'ObjectsReady');
-      expect(condition?.message).to.match(/does not lead any more/);
+      expect(condition?.message).to.match(/is no longer the leader/);
       return Promise.resolve();
     });
     expect(update.called).to.equal(false);
@@ -112,7 +112,7 @@ describe('taking a cluster over', () => {
     expect(since('WalArchived')).to.be.within(63_500, 68_000);
   });
 
-  it('goes on where the leader before has stopped', async () => {
+  it("resumes the previous leader's work", async () => {
     await lead(2);
     const successor = await lead(3);
     const spec = (await store.read(specRecordName(CLUSTER)))!;
@@ -124,7 +124,7 @@ describe('taking a cluster over', () => {
     });
   });
 
-  it('believes a person who says that data is gone, until the server speaks of it again', async () => {
+  it('keeps a volume unregistered until the server reports it again', async () => {
     const controller = await lead(1);
     reportAll(controller, 1);
     const record = (await store.read<ClusterState>(stateRecordName(CLUSTER)))!;

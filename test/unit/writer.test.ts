@@ -7,7 +7,7 @@ describe('writer', () => {
   let uri: string;
 
   before((done) => {
-    // Takes connections and never says a word, like a frozen server.
+    // The server accepts connections but never responds, as if it were frozen.
     silent = createServer((socket) => void socket.on('error', () => undefined).resume()).listen(
       0,
       '127.0.0.1',
@@ -21,17 +21,17 @@ describe('writer', () => {
 
   after((done) => void silent.close(done));
 
-  it('says that it could not begin when no server fits, and leaves nothing open', async () => {
+  it('fails to start and closes its connections if no server is suitable', async () => {
     const writer = new Writer(uri);
     const problem = await writer.start(100).then(
       () => null,
       (error: unknown) => error as Error,
     );
-    expect(problem?.message).to.match(/waited 0.1 s for 1 writes/);
+    expect(problem?.message).to.match(/timed out after 0.1 s waiting for 1 writes/);
     expect(writer.acknowledged).to.equal(0);
   });
 
-  it('stops while it looks for a server, and lets nobody wait on', async () => {
+  it('rejects a pending start when stopped while connecting', async () => {
     const writer = new Writer(uri);
     const started = writer.start().then(
       () => null,

@@ -9,7 +9,7 @@ import {
   type Outcome,
 } from '../support/writes';
 
-/** Attempts from rows of [when it ended, what became of it, who was asked]. */
+/** Builds write attempts from rows of [end time, outcome, server]. */
 const history = (...rows: readonly (readonly [number, Outcome, string?])[]): Attempt[] =>
   rows.map(([endedAtMs, outcome, server = 'a'], index) => ({
     ...{ id: index + 1, server, outcome, endedAtMs, sentAtMs: endedAtMs - 1 },
@@ -29,7 +29,7 @@ const changeOfPrimary = history(
 );
 
 describe('longest gap', () => {
-  it('runs from the last acknowledged write to the next one, whatever failed between', () => {
+  it('spans consecutive acknowledged writes, ignoring failed attempts', () => {
     expect(longestGap(changeOfPrimary, { sinceMs: 100, untilMs: 186 })).to.deep.equal({
       durationMs: 75,
       fromMs: 105,
@@ -43,16 +43,16 @@ describe('longest gap', () => {
     expect(longestGap(changeOfPrimary, { sinceMs: 150, untilMs: 186 }).durationMs).to.equal(75);
   });
 
-  it('leaves out a gap that was over before the window', () => {
+  it('excludes a gap that ended before the window', () => {
     expect(longestGap(changeOfPrimary, { sinceMs: 181, untilMs: 186 }).durationMs).to.equal(5);
   });
 
-  it('takes a gap that still lasts up to the end of the window', () => {
+  it('extends an ongoing gap to the end of the window', () => {
     const gap = longestGap(changeOfPrimary, { sinceMs: 100, untilMs: 150 });
     expect(gap).to.include({ durationMs: 45, fromMs: 105, toMs: 150, toServer: null });
   });
 
-  it('sees silence after the last write as a gap', () => {
+  it('counts the time after the last write as a gap', () => {
     const gap = longestGap(changeOfPrimary, { sinceMs: 500, untilMs: 1185 });
     expect(gap).to.include({ durationMs: 1000, fromMs: 185, toServer: null });
   });
@@ -69,7 +69,7 @@ describe('longest gap', () => {
     expect(gap.fromMs).to.equal(0);
   });
 
-  it('is the longest of all that are in the window', () => {
+  it('is chosen from all gaps in the window', () => {
     const gaps = gapsIn(changeOfPrimary, { sinceMs: 103, untilMs: 190 });
     expect(gaps.map(({ fromMs, toMs }) => [fromMs, toMs])).to.deep.equal([
       ...[
@@ -81,7 +81,7 @@ describe('longest gap', () => {
     ]);
   });
 
-  it('agrees with looking at every moment of the window', () => {
+  it('matches a brute-force calculation', () => {
     const outcome = fc.constantFrom<Outcome>('acknowledged', 'refused', 'unknown');
     const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), outcome), { maxLength: 30 });
     const bound = fc.integer({ min: 0, max: 150 });
@@ -97,7 +97,9 @@ describe('longest gap', () => {
   });
 });
 
-/** The same question asked of every millisecond: how long has there been no write by now? */
+/**
+ * The reference implementation, which computes the time since the last write for every millisecond.
+ */
 function gapByMoments(attempts: readonly Attempt[], sinceMs: number, untilMs: number): number {
   const acknowledged = new Set(
     attempts.filter(({ outcome }) => outcome === ok).map(({ endedAtMs }) => endedAtMs),
@@ -116,25 +118,25 @@ function gapByMoments(attempts: readonly Attempt[], sinceMs: number, untilMs: nu
 describe('missing ids', () => {
   const attempts = history([1, ok], [2, 'unknown'], [3, ok], [4, 'refused'], [5, ok]);
 
-  it('are none when every acknowledged write is there', () => {
+  it('are empty if every acknowledged write exists', () => {
     expect(missingIds(attempts, [5, 3, 1])).to.deep.equal([]);
   });
 
-  it('are the acknowledged ones that are not there, in order', () => {
+  it('list the lost acknowledged writes in order', () => {
     expect(missingIds(attempts, [3])).to.deep.equal([1, 5]);
   });
 
-  it('say nothing of a write whose outcome is unknown', () => {
+  it('exclude writes with an unknown outcome', () => {
     expect(missingIds(attempts, [1, 2, 3, 5])).to.deep.equal([]);
   });
 
-  it('are all when the table is empty', () => {
+  it('include all acknowledged writes if the table is empty', () => {
     expect(missingIds(attempts, [])).to.deep.equal([1, 3, 5]);
   });
 });
 
-describe('count of attempts', () => {
-  it('is by outcome', () => {
+describe('write attempts', () => {
+  it('are counted by outcome', () => {
     expect(countOf(changeOfPrimary, 'acknowledged')).to.equal(4);
     expect(countOf(changeOfPrimary, 'unknown')).to.equal(1);
     expect(countOf(changeOfPrimary, 'refused')).to.equal(1);
