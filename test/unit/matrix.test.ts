@@ -31,7 +31,7 @@ const asynchronous = { servers: 2, sync: 'none' } as const;
 describe('evaluating a fault matrix run', () => {
   it('finds no violation in a successful run', () => {
     expect(violations(result())).to.deep.equal([]);
-    expect(line(result())).to.match(/pg1 → pg2, gap 0\.90 s, recovered after 5\.00 s.*ok$/);
+    expect(line(result())).to.match(/pg1 → pg2, gap 0\.90 s, back after 5\.00 s.*ok$/);
   });
 
   it('detects a missing or unexpected failover', () => {
@@ -98,7 +98,7 @@ describe('the delay attributed to Docker', () => {
 describe('matrix cells', () => {
   it('have unique names', () => {
     expect(new Set(CELLS.map(({ name }) => name)).size).to.equal(CELLS.length);
-    expect(() => cellsNamed(['typo'])).to.throw(/unknown cell typo; valid cells: postmaster-kill/);
+    expect(() => cellsNamed(['typo'])).to.throw(/no cell typo; there are postmaster-kill/);
   });
 
   it('are skipped for incompatible cluster configurations', () => {
