@@ -1,4 +1,4 @@
-/** Defines `doctor` and the commands that read cluster files. */
+/** Defines `doctor` and the commands that generate or read cluster files. */
 import { type Command } from 'commander';
 import { collect, count, format, seconds } from './arguments';
 import { describe } from './text/describe';
@@ -17,6 +17,11 @@ export function fileCommands(ports: CliPorts, finished: (code: ExitCode) => void
       .action(async (options: DoctorOptions) => {
         finished(await lazy.doctor().run(ports, options));
       }),
+    describe('init')
+      .argument('<NAME>', 'name of the new cluster')
+      .action(async (name: string) => {
+        finished(await lazy.init().run(ports, name));
+      }),
     aboutFiles('validate')
       .addOption(format('json', 'yaml'))
       .action(async (files: string[], options: ValidateOptions, command: Command) => {
@@ -31,10 +36,10 @@ export function fileCommands(ports: CliPorts, finished: (code: ExitCode) => void
       }),
     aboutFiles('apply')
       .option('--wait [SECONDS]', 'wait until the cluster is ready; default 300 s', seconds)
-      .option('--dry-run', 'check the file, change nothing')
+      .option('--dry-run', 'validate the file without applying it')
       .option(
         '--if-generation <NUMBER>',
-        'only if nobody has changed the cluster since this generation; 0: only if it is new',
+        'apply only if the cluster is at this generation; 0 requires a new cluster',
         count,
       )
       .option('-w, --watch', 'apply the file whenever it is saved, until Ctrl-C')
@@ -47,8 +52,8 @@ export function fileCommands(ports: CliPorts, finished: (code: ExitCode) => void
 
 const aboutFiles = (name: 'validate' | 'plan' | 'apply'): Command =>
   describe(name)
-    .argument('[FILES...]', 'the same as with --file')
-    .option('-f, --file <FILE>', 'the file, - for standard input; can be repeated', collect);
+    .argument('[FILES...]', 'cluster files; equivalent to --file')
+    .option('-f, --file <FILE>', 'cluster file, or - for standard input; can be repeated', collect);
 
 /** Combines the `--file` options and positional files. At least one file is required. */
 function filesOf(
@@ -58,5 +63,7 @@ function filesOf(
 ): readonly string[] {
   const all = [...file, ...files];
   if (all.length > 0) return all;
-  return command.error(`error: name a file: pgswarm ${command.name()} -f orders.yaml`);
+  return command.error(
+    `error: no cluster file specified. Example: pgswarm ${command.name()} -f orders.yaml`,
+  );
 }

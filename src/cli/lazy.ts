@@ -15,6 +15,7 @@ import type * as Drill from './commands/drill';
 import type * as Events from './commands/events';
 import type * as Fence from './commands/fence';
 import type * as Image from './commands/image';
+import type * as Init from './commands/init';
 import type * as Install from './commands/install';
 import type * as Load from './commands/load';
 import type * as Logs from './commands/logs';
@@ -51,6 +52,7 @@ export const lazy = {
   events: (): typeof Events => require('./commands/events') as typeof Events,
   fence: (): typeof Fence => require('./commands/fence') as typeof Fence,
   image: (): typeof Image => require('./commands/image') as typeof Image,
+  init: (): typeof Init => require('./commands/init') as typeof Init,
   install: (): typeof Install => require('./commands/install') as typeof Install,
   load: (): typeof Load => require('./commands/load') as typeof Load,
   logs: (): typeof Logs => require('./commands/logs') as typeof Logs,

@@ -1,0 +1,64 @@
+/** `pgswarm init`: inspects the Swarm and prints a cluster file for production use. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { swarmTrouble } from '../../core/doctor/engine';
+import { type Answer } from '../../core/doctor/examined';
+import { renderClusterFile } from '../../core/init/cluster-file';
+import {
+  assertValidClusterName,
+  createInitError,
+  planNewCluster,
+  type InstalledImage,
+  type SwarmInventory,
+} from '../../core/init/plan';
+import { clusterNames, readSpec } from '../cluster';
+import { DONE, type ExitCode } from '../exit';
+import { type CliPorts } from '../ports';
+import { fold } from '../text/output';
+
+/** The relative path works from both `src` and `dist`. */
+const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json');
+
+export async function run(ports: CliPorts, cluster: string): Promise<ExitCode> {
+  const { output } = ports;
+  assertValidClusterName(cluster);
+  const plan = planNewCluster(cluster, await collectInventory(ports));
+  output.print(renderClusterFile(plan, pathToFileURL(SCHEMA_PATH).href));
+  for (const warning of plan.warnings) {
+    output.note(fold(`${output.paint('warn', 'warning:')} ${warning}`, 0));
+  }
+  return DONE;
+}
+
+async function collectInventory(ports: CliPorts): Promise<SwarmInventory> {
+  const access = ports.connect();
+  const { engine, nodes, services, containers } = await access.examine();
+  const problem = swarmTrouble(requireValue(engine));
+  if (problem !== null) {
+    throw createInitError(problem.code, `${problem.what} ${problem.remedy ?? ''}`.trim());
+  }
+  const names = await clusterNames(access.store);
+  const records = await Promise.all(names.map((name) => readSpec(access.store, name)));
+  return {
+    nodes: requireValue(nodes),
+    publishedPorts: [
+      ...requireValue(services).flatMap((service) => service.ports.map(({ port }) => port)),
+      ...requireValue(containers).flatMap((container) => container.ports),
+    ],
+    clusters: records.map(({ value }) => value.spec),
+    image: await findInstalledImage(ports),
+  };
+}
+
+async function findInstalledImage({ connect, signal }: CliPorts): Promise<InstalledImage | null> {
+  const name = await connect().operatorImage();
+  if (name === null) return null;
+  const image = await connect().images(signal).find(name);
+  return { name, environment: image?.environment ?? [] };
+}
+
+/** A failed query is fatal, because incomplete data could make a used port appear free. */
+function requireValue<T>(result: Answer<T>): T {
+  if ('value' in result) return result.value;
+  throw createInitError('InspectionFailed', result.unknown ?? 'the Swarm is unavailable.');
+}

@@ -1,0 +1,78 @@
+/** Renders the commented cluster file that `pgswarm init` prints. */
+import { type NewClusterPlan, type PlannedNode } from './plan';
+
+/** `schemaUrl` tells editors where to find the schema for completion and validation. */
+export function renderClusterFile(plan: NewClusterPlan, schemaUrl: string): string {
+  const { cluster, postgresVersion, nodes, serverPort, endpointPort } = plan;
+  return [
+    `# yaml-language-server: $schema=${schemaUrl}`,
+    '#',
+    '# Before going live, consider off-site backups (archive.remote), mandatory TLS (tls.mode)',
+    '# and client access rules (postgres.hba).',
+    'apiVersion: pgswarm.dev/v1',
+    'kind: PostgresCluster',
+    'metadata:',
+    `  name: ${formatYamlName(cluster)}`,
+    'spec:',
+    '  postgres:',
+    '    # The major version must match the installed pgswarm image.',
+    `    version: ${postgresVersion}`,
+    ...renderMemorySettings(plan),
+    '  primary: pg1',
+    '  servers:',
+    ...nodes.map(
+      (node, index) =>
+        `    - { name: pg${index + 1}, node: { ${formatSelector(node)} }, port: ${serverPort} }`,
+    ),
+    ...renderReplication(plan),
+    '  endpoint:',
+    "    # Applications connect to this port on any server's node and are routed to the primary.",
+    `    port: ${endpointPort}`,
+    '  backup:',
+    '    # Take a base backup every day at 02:00 UTC.',
+    '    schedules:',
+    "      - { name: nightly, schedule: '0 2 * * *' }",
+    '    # Keep the last seven backups, and the WAL for point-in-time recovery from them.',
+    '    retention: { keep: 7 }',
+    '    # Run a restore drill every Sunday at 04:00 UTC.',
+    "    drill: { schedule: '0 4 * * 0' }",
+  ].join('\n');
+}
+
+function renderMemorySettings({ memoryLimitMb }: NewClusterPlan): readonly string[] {
+  if (memoryLimitMb === null) return [];
+  return [
+    '    parameters:',
+    '      # These values are 25% and 75% of the memory limit.',
+    `      shared_buffers: ${formatMegabytes(memoryLimitMb * 0.25)}`,
+    `      effective_cache_size: ${formatMegabytes(memoryLimitMb * 0.75)}`,
+    '  resources:',
+    '    # Each server may use about half of the memory available on the smallest node.',
+    `    limits: { memory: ${formatMegabytes(memoryLimitMb)} }`,
+  ];
+}
+
+function renderReplication({ isSynchronous, nodes }: NewClusterPlan): readonly string[] {
+  if (isSynchronous) {
+    return [
+      '  replication:',
+      '    # Each commit waits for one standby. Writes block while both standbys are unavailable.',
+      '    synchronous: { number: 1, durability: required }',
+    ];
+  }
+  return nodes.length === 1
+    ? ['    # A single server cannot fail over. Add servers on other nodes for high availability.']
+    : ['    # Replication is asynchronous, so a failover can lose the most recent commits.'];
+}
+
+const formatMegabytes = (mb: number): string => (mb % 1024 === 0 ? `${mb / 1024}GB` : `${mb}MB`);
+
+const formatSelector = (node: PlannedNode): string =>
+  'id' in node ? `id: ${formatYamlName(node.id)}` : `hostname: ${formatYamlName(node.hostname)}`;
+
+/** Matches names that a YAML 1.1 or 1.2 parser might read as a number, date, Boolean or null. */
+const AMBIGUOUS_NAME_PATTERN = /^(\d.*|e-?\d+|y|n|yes|no|on|off|true|false|null)$/i;
+
+/** Valid names contain no characters that need escaping. */
+const formatYamlName = (name: string): string =>
+  AMBIGUOUS_NAME_PATTERN.test(name) ? `'${name}'` : name;

@@ -1,0 +1,278 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { parseDocument, validate } from '../../src/adapters/files/documents';
+import { runCli } from '../../src/cli/main';
+import { type NodeExamined } from '../../src/core/doctor/examined';
+import { renderClusterFile } from '../../src/core/init/cluster-file';
+import {
+  assertValidClusterName,
+  planNewCluster,
+  type NewClusterPlan,
+  type SwarmInventory,
+} from '../../src/core/init/plan';
+import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
+import { node, spec } from '../support/swarm-objects';
+
+const GB = 1024 ** 3;
+const nodeId = (index: number): string => String(index).padStart(25, '0');
+
+const host = (index: number, changes: Partial<NodeExamined> = {}): NodeExamined => ({
+  ...node({ id: nodeId(index), hostname: `n${index}` }),
+  reachability: 'reachable',
+  engineVersion: '27.3.1',
+  platform: 'linux/x86_64',
+  memoryBytes: 8 * GB,
+  ...changes,
+});
+
+/** Plans a cluster and asserts that its file validates without errors or warnings. */
+function plan(changes: Partial<SwarmInventory> = {}, name = 'payments'): NewClusterPlan {
+  const swarm: SwarmInventory = {
+    nodes: [host(1), host(2), host(3)],
+    publishedPorts: [],
+    clusters: [],
+    image: { name: 'pgswarm:dev', environment: ['PG_MAJOR=17'] },
+    ...changes,
+  };
+  const result = planNewCluster(name, swarm);
+  const parsed = parseDocument(renderClusterFile(result, 'schema.json'), 'init');
+  const others = swarm.clusters.map((each) => ({ ...each, subnet: each.network.subnet }));
+  const validated = validate(parsed.document, others, { nodes: swarm.nodes, networks: [] });
+  expect([...parsed.findings, ...validated.findings]).to.deep.equal([]);
+  expect(validated.spec?.cluster).to.equal(name);
+  expect(validated.spec?.servers.map((server) => server.node)).to.deep.equal(result.nodes);
+  expect(validated.spec?.replication.synchronous !== null).to.equal(result.isSynchronous);
+  return result;
+}
+
+const chosenNodes = (...nodes: NodeExamined[]): readonly string[] =>
+  plan({ nodes }).nodes.map((each) => ('id' in each ? each.id : each.hostname));
+
+describe('pgswarm init', () => {
+  it('generates the production example, apart from its subnet, for three nodes', () => {
+    const example = readFileSync(join(__dirname, '../../examples/production.yaml'), 'utf8');
+    const result = plan({ publishedPorts: [5432, 5433, 6432, 6433] });
+    expect(renderClusterFile(result, '../crds/postgrescluster.schema.json')).to.equal(
+      example.split('\n  network:')[0],
+    );
+    expect(result.warnings).to.deep.equal([]);
+  });
+
+  describe('nodes', () => {
+    it('plans a single server for one node', () => {
+      expect(plan({ nodes: [host(1)] })).to.deep.equal({
+        cluster: 'payments',
+        postgresVersion: 17,
+        nodes: [{ hostname: 'n1' }],
+        serverPort: 5432,
+        endpointPort: 6432,
+        isSynchronous: false,
+        memoryLimitMb: 4096,
+        warnings: ['Only one node is usable, so the cluster has no standby to fail over to.'],
+      });
+    });
+
+    it('plans asynchronous replication for two nodes', () => {
+      expect(plan({ nodes: [host(1), host(2)] })).to.deep.include({
+        isSynchronous: false,
+        warnings: [
+          'Only two nodes are usable, so replication is asynchronous and a failover can lose recent commits.',
+          'The Swarm has fewer than three managers, so failover is impossible if a manager fails.',
+        ],
+      });
+    });
+
+    it('chooses three of many nodes by memory, then by name', () => {
+      const nodes = [
+        host(10),
+        host(1, { memoryBytes: GB }),
+        host(9),
+        host(2),
+        host(11, { memoryBytes: 12 * GB }),
+      ];
+      expect(chosenNodes(...nodes)).to.deep.equal(['n11', 'n2', 'n9']);
+    });
+
+    it('keeps the primary off the Swarm leader', () => {
+      const leader = host(1, { isSwarmLeader: true, memoryBytes: 64 * GB });
+      expect(chosenNodes(leader, host(2), host(3))).to.deep.equal(['n2', 'n3', 'n1']);
+    });
+
+    for (const [changes, reason] of [
+      [{ availability: 'drain' }, 'its availability is "drain"'],
+      [{ availability: 'pause' }, 'its availability is "pause"'],
+      [{ state: 'down' }, 'its state is "down"'],
+      [{ platform: 'windows/x86_64' }, 'it does not run Linux'],
+      [{ platform: 'linux/aarch64' }, 'it has a different CPU architecture'],
+    ] as const) {
+      it(`skips a node if ${reason}`, () => {
+        const { nodes, warnings } = plan({ nodes: [host(1, changes), host(2), host(3)] });
+        expect(nodes).to.deep.equal([{ hostname: 'n2' }, { hostname: 'n3' }]);
+        expect(warnings[0]).to.equal(`Node n1 was skipped because ${reason}.`);
+      });
+    }
+
+    it('fails if no node is usable', () => {
+      expect(() => chosenNodes(host(1, { state: 'down' }))).to.throw('no Linux node is ready');
+    });
+
+    it('selects a node by ID if its host name is duplicated or invalid', () => {
+      const nodes = [host(1), host(2, { hostname: 'n1' }), host(3, { hostname: "o'hare 1" })];
+      expect(chosenNodes(...nodes)).to.deep.equal([1, 2, 3].map(nodeId));
+      expect(chosenNodes(host(1), host(2, { hostname: 'n1', state: 'down' }))).to.deep.equal([
+        nodeId(1),
+      ]);
+    });
+  });
+
+  describe('names', () => {
+    for (const name of ['123', 'no', 'null', 'true', '1e3', '0x1f', '2026-01-01']) {
+      it(`quotes ${name} as a host name and as a cluster name`, () => {
+        const text = renderClusterFile(plan({ nodes: [host(1, { hostname: name })] }, name), '');
+        expect(text).to.include(`\n  name: '${name}'\n`).and.include(`{ hostname: '${name}' }`);
+      });
+    }
+
+    it('accepts cluster names of 1 to 30 characters', () => {
+      for (const name of ['a', 'a-1', 'a'.repeat(30)]) {
+        assertValidClusterName(name);
+        expect(plan({}, name).cluster).to.equal(name);
+      }
+    });
+
+    it('rejects invalid cluster names', () => {
+      for (const name of ['', 'Orders', 'a_b', '-a', 'a-', 'a\n', 'a'.repeat(31)]) {
+        expect(() => assertValidClusterName(name), name).to.throw('invalid cluster name');
+      }
+    });
+  });
+
+  it('avoids the ports of clusters whose services do not exist yet', () => {
+    const endpoint = { port: 6432, readOnlyPort: 6433, pooling: 'session', clientsMax: 9 } as const;
+    expect(plan({ clusters: [spec({ endpoint })] })).to.include({
+      serverPort: 5434,
+      endpointPort: 6434,
+    });
+  });
+
+  describe('memory', () => {
+    const planWithMemory = (memoryBytes: number): NewClusterPlan =>
+      plan({ nodes: [host(1), host(2, { memoryBytes }), host(3)] });
+
+    it('sizes the limit for the smallest node', () => {
+      expect(planWithMemory(7.7 * GB)).to.deep.include({ memoryLimitMb: 3840, warnings: [] });
+      expect(planWithMemory(GB)).to.deep.include({
+        memoryLimitMb: 512,
+        warnings: [
+          'The memory settings are sized for node n2, which has the least memory available.',
+        ],
+      });
+    });
+
+    it('omits the settings below 1GB', () => {
+      expect(planWithMemory(GB - 1)).to.deep.include({
+        memoryLimitMb: null,
+        warnings: [
+          'Node n2 has less than 1GB of memory available, so the file contains no memory settings.',
+        ],
+      });
+    });
+
+    it('subtracts the limits of other clusters', () => {
+      const limits = { cpus: 0, memoryBytes: 2 * GB };
+      expect(
+        plan({ clusters: [spec({ resources: { limits, reservations: limits } })] }),
+      ).to.deep.include({
+        memoryLimitMb: 3072,
+        nodes: [{ hostname: 'n3' }, { hostname: 'n1' }, { hostname: 'n2' }],
+      });
+    });
+  });
+
+  describe('PostgreSQL version', () => {
+    const detect = (name: string, ...environment: string[]): number =>
+      plan({ image: { name, environment } }).postgresVersion;
+
+    it('comes from the image, or from its tag if the image is missing', () => {
+      expect(detect('pgswarm:0.3.0-pg17', 'PG_MAJOR=15')).to.equal(15);
+      expect(detect('example.com:5000/a-pg16/pgswarm:0.3.0-pg18-postgis@sha256:ab')).to.equal(18);
+    });
+
+    it('is never guessed for an installed image', () => {
+      expect(() => detect('pgswarm:dev')).to.throw('installed image pgswarm:dev is unknown');
+    });
+
+    it('defaults to 17 with a warning if pgswarm is not installed', () => {
+      expect(plan({ image: null })).to.deep.include({
+        postgresVersion: 17,
+        warnings: [
+          'pgswarm is not installed, so the file assumes PostgreSQL 17. Run `pgswarm install` before you apply the file.',
+        ],
+      });
+    });
+  });
+
+  describe('command', () => {
+    const RESPONSES = {
+      '/info': { Name: 'n1', Swarm: { LocalNodeState: 'active', ControlAvailable: true } },
+      '/nodes': [
+        {
+          ID: nodeId(1),
+          Spec: { Role: 'manager', Availability: 'active' },
+          Status: { State: 'ready', Addr: '192.0.2.1' },
+          Description: { Hostname: 'n1', Resources: { MemoryBytes: 4 * GB } },
+        },
+      ],
+      '/services': [
+        { Spec: { Name: 'web', TaskTemplate: {} }, Endpoint: { Ports: [{ PublishedPort: 6432 }] } },
+      ],
+      '/containers/json': [
+        { Names: ['/db'], Labels: {}, Ports: [{ PublicPort: 5434, Type: 'tcp' }] },
+      ],
+    };
+
+    async function init(name: string, changes: object = {}) {
+      const responses: Record<string, unknown> = { ...RESPONSES, ...changes };
+      const get = (path: string): Promise<unknown> =>
+        responses[path] === undefined
+          ? Promise.reject(new Error('timed out'))
+          : Promise.resolve(responses[path]);
+      const images = { 'pgswarm:test': ['PG_MAJOR=16'] };
+      const swarm = { ...(await world(running(spec()))), docker: { get }, images };
+      const [stdout, stderr] = [recordingOutput(), recordingOutput()];
+      const output = { ...stdout, note: (text: string) => stderr.note(text) };
+      const code = await runCli(['init', name], portsOf(swarm, output));
+      return { code, stdout: stdout.text(), stderr: stderr.text() };
+    }
+
+    it('prints the file to standard output and warnings to standard error', async () => {
+      const { code, stdout, stderr } = await init('payments');
+      expect(stderr).to.equal(
+        'warning: Only one node is usable, so the cluster has no standby to fail over to.',
+      );
+      expect(code).to.equal(0);
+      expect(validate(parseDocument(stdout, 'init').document).spec).to.nested.include({
+        'postgres.version': 16,
+        'servers[0].port': 5435,
+        'endpoint.port': 6433,
+        'resources.limits.memoryBytes': 2 * GB,
+      });
+      const schemaUrl = new URL(/\$schema=(.*)/.exec(stdout)![1]!);
+      expect(readFileSync(schemaUrl, 'utf8')).to.include('PostgresCluster');
+    });
+
+    for (const [title, name, changes, cause] of [
+      ['the cluster exists', 'orders', {}, 'cluster orders already exists.'],
+      ['the name is invalid', 'A', { '/info': undefined }, 'invalid cluster name "A".'],
+      ['a Docker query fails', 'payments', { '/services': undefined }, 'timed out'],
+      ['Swarm mode is off', 'payments', { '/info': { Name: 'n1' } }, 'docker swarm init'],
+    ] as const) {
+      it(`fails without printing a file if ${title}`, async () => {
+        const result = await init(name, changes);
+        expect(result).to.include({ code: 1, stdout: '' });
+        expect(result.stderr).to.include('could not generate a cluster file: ').and.include(cause);
+      });
+    }
+  });
+});
