@@ -1,4 +1,5 @@
 /** The data for the web page: a summary of every cluster and the details of one. */
+import { conditionHeadline } from './conditions/headlines';
 import { type Decision, type RuleFinding } from './decide';
 import { offSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
@@ -6,7 +7,7 @@ import { type Phase, type ServerStatus, type Status } from './status';
 import { describe } from './steps';
 
 export interface Overview {
-  /** ISO 8601, the leader's wall clock. */
+  /** The current time on the leading operator, in ISO 8601 format. */
   readonly at: string;
   readonly clusters: readonly ClusterSummary[];
   /** Null if no cluster was requested or the requested one does not exist. */
@@ -28,7 +29,9 @@ export type ServerSummary = Pick<
 >;
 
 export interface ClusterDetail extends Status {
-  /** Newest last. */
+  /** The headline of each false condition, keyed by type. Operators before 0.3.0 omit this. */
+  readonly headlines?: Readonly<Record<string, string>>;
+  /** The cluster's recent events, oldest first. */
   readonly events: readonly ClusterEvent[];
   /** The role change in progress. */
   readonly change: RoleChange | null;
@@ -70,6 +73,7 @@ export function detailOf(
 ): ClusterDetail {
   return {
     ...status,
+    headlines: buildConditionHeadlines(status),
     events,
     change,
     synchronousStandbys: sync.wanted?.names ?? [],
@@ -80,6 +84,15 @@ export function detailOf(
     ),
   };
 }
+
+export const buildConditionHeadlines = ({
+  conditions,
+}: Pick<Status, 'conditions'>): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    conditions
+      .filter(({ status }) => status === 'False')
+      .map(({ type, reason }) => [type, conditionHeadline({ type, reason })]),
+  );
 
 /** An incremental update. Omitted fields are unchanged. */
 export interface OverviewChange {
@@ -98,20 +111,28 @@ export interface OverviewChange {
 export function overviewChange(before: Overview | null, after: Overview): OverviewChange {
   const { at, clusters, cluster } = after;
   if (before === null) return after;
-  const isOther = before.cluster?.cluster !== cluster?.cluster;
   return {
     at,
-    ...(isSame(before.clusters, clusters) ? {} : { clusters }),
-    ...(isOther || cluster === null || before.cluster === null
-      ? isOther && { cluster }
-      : { parts: differences(before.cluster, cluster) }),
+    ...(isSameJson(before.clusters, clusters) ? {} : { clusters }),
+    ...diffCluster(before.cluster, cluster),
   };
 }
 
-function differences(before: ClusterDetail, after: ClusterDetail): Partial<ClusterDetail> {
+function diffCluster(
+  before: ClusterDetail | null,
+  after: ClusterDetail | null,
+): Pick<OverviewChange, 'cluster' | 'parts'> {
+  if (before?.cluster !== after?.cluster) return { cluster: after };
+  if (before === null || after === null) return {};
+  // A partial update cannot remove a field, so a removal requires the complete details.
+  const hasRemovedField = Object.keys(before).some((name) => !Object.hasOwn(after, name));
+  return hasRemovedField ? { cluster: after } : { parts: pickChangedFields(before, after) };
+}
+
+function pickChangedFields(before: ClusterDetail, after: ClusterDetail): Partial<ClusterDetail> {
   const names = Object.keys(after) as (keyof ClusterDetail)[];
-  const different = names.filter((name) => !isSame(before[name], after[name]));
+  const different = names.filter((name) => !isSameJson(before[name], after[name]));
   return Object.fromEntries(different.map((name) => [name, after[name]]));
 }
 
-const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
+const isSameJson = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);

@@ -1,140 +1,150 @@
-/** The page: what the operator says, drawn; which cluster is chosen is in the address. */
-import { clusterList, clusterTabs, noCluster, unknownCluster } from './clusters.mjs';
-import { h, icon, morph } from './dom.mjs';
-import { timeline } from './events.mjs';
-import { clock } from './format.mjs';
-import { attention, conditions, decision, headline, troublesOf } from './headline.mjs';
+/** Entry point of the web page. The URL fragment selects the cluster to display. */
+import {
+  renderClusterList,
+  renderClusterTabs,
+  renderEmptyState,
+  renderClusterNotFound,
+} from './clusters.mjs';
+import { listFailedConditions, renderConditions, renderProblems } from './conditions.mjs';
+import { h, renderIcon, patchElement } from './dom.mjs';
+import { renderEvents } from './events.mjs';
+import { formatTime } from './format.mjs';
+import { renderDecision, renderHeadline } from './headline.mjs';
 import { LagChart } from './lag.mjs';
-import { recovery } from './recovery.mjs';
-import { listen } from './stream.mjs';
-import { topology } from './topology.mjs';
+import { renderRecovery } from './recovery.mjs';
+import { subscribeToOverview } from './stream.mjs';
+import { renderTopology } from './topology.mjs';
 
 /** @typedef {import('./stream.mjs').Overview} Overview */
 
 /** @param {string} id */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-/** Name of the cluster that is looked at; empty: the only one, or the list of all. */
-let chosen = '';
+/** If no cluster is selected, the page shows the only cluster or lists all clusters. */
+let selectedCluster = '';
 
 // ── the cluster ──────────────────────────────────────────────────────────────────────────────
 
 /** @type {LagChart | null} */
 let chart = null;
 /** @type {string | null} */
-let charted = null;
+let chartedCluster = null;
 
 /** @param {Overview} overview */
-function show(overview) {
+function renderOverview(overview) {
   const { cluster, clusters } = overview;
   const name = cluster?.cluster ?? null;
-  if (charted !== name) {
+  if (chartedCluster !== name) {
     chart?.close();
-    charted = name;
+    chartedCluster = name;
     chart = name === null ? null : new LagChart();
   }
   chart?.add(cluster, Date.parse(overview.at));
-  update(byId('clusters'), clusterTabs(clusters, name));
-  update(byId('content'), content(overview));
+  patchContainer(byId('clusters'), renderClusterTabs(clusters, name));
+  patchContainer(byId('content'), renderContent(overview));
   chart?.mount(byId('content').querySelector('.panel .chart[data-key]'));
-  document.title = titleOf(cluster);
+  document.title = formatTitle(cluster);
 }
 
 /** @param {Overview['cluster']} cluster */
-function titleOf(cluster) {
+function formatTitle(cluster) {
   if (cluster === null) return 'pgswarm';
   const phase = cluster.phase === 'Ready' ? '' : ` · ${cluster.phase}`;
-  const count = troublesOf(cluster.conditions).length;
+  const count = listFailedConditions(cluster.conditions).length;
   return `${count === 0 ? '' : `(${count}) `}${cluster.cluster}${phase} · pgswarm`;
 }
 
 /** @param {Overview} overview */
-function content({ at, clusters, cluster }) {
+function renderContent({ at, clusters, cluster }) {
   const nowMs = Date.parse(at);
   if (cluster === null) {
-    if (clusters.length === 0) return noCluster();
-    const name = chosen || (clusters.length === 1 ? (clusters[0]?.name ?? '') : '');
-    return name === '' ? clusterList(clusters) : unknownCluster(name);
+    if (clusters.length === 0) return renderEmptyState();
+    const name = selectedCluster || (clusters.length === 1 ? (clusters[0]?.name ?? '') : '');
+    return name === '' ? renderClusterList(clusters) : renderClusterNotFound(name);
   }
   return h(
     'div',
     { class: 'cluster', 'data-key': cluster.cluster },
-    headline(cluster, nowMs),
-    decision(cluster),
-    attention(cluster, nowMs),
-    topology(cluster, nowMs),
+    renderHeadline(cluster, nowMs),
+    renderDecision(cluster),
+    renderProblems(cluster, nowMs),
+    renderTopology(cluster, nowMs),
+    renderConditions(cluster),
     h(
       'div',
       { class: 'columns' },
-      h('div', {}, chart?.render(), recovery(cluster, nowMs)),
-      h('div', {}, conditions(cluster), timeline(cluster, nowMs)),
+      h('div', {}, chart?.render(), renderRecovery(cluster, nowMs)),
+      renderEvents(cluster, nowMs),
     ),
   );
 }
 
 /**
- * @param {HTMLElement} place
+ * @param {HTMLElement} container
  * @param {Element} fresh
  */
-function update(place, fresh) {
-  const holder = place.cloneNode(false);
+function patchContainer(container, fresh) {
+  const holder = container.cloneNode(false);
   if (!(holder instanceof HTMLElement)) return;
   holder.append(fresh);
-  morph(place, holder);
+  patchElement(container, holder);
 }
 
 // ── the connection ───────────────────────────────────────────────────────────────────────────
 
 /**
- * @param {string | null} trouble
+ * @param {string | null} problem
  * @param {number | null} lastAtMs
  */
-function showConnection(trouble, lastAtMs) {
-  const words = trouble === null ? 'live' : 'not live';
+function renderConnectionState(problem, lastAtMs) {
+  const label = problem === null ? 'live' : 'disconnected';
   const connection = byId('connection');
-  if (connection.textContent !== words) {
-    connection.replaceChildren(h('span', { class: 'dot', 'aria-hidden': 'true' }), words);
+  if (connection.textContent !== label) {
+    connection.replaceChildren(h('span', { class: 'dot', 'aria-hidden': 'true' }), label);
   }
-  connection.classList.toggle('live', trouble === null);
-  document.body.classList.toggle('is-stale', trouble !== null);
+  connection.classList.toggle('live', problem === null);
+  document.body.classList.toggle('is-stale', problem !== null);
   const stale = byId('stale');
-  stale.hidden = trouble === null;
-  if (trouble === null) return;
+  stale.hidden = problem === null;
+  if (problem === null) return;
   const since =
     lastAtMs === null
-      ? 'Nothing has been heard yet.'
-      : `What you see is as it was at ${clock(new Date(lastAtMs).toISOString())}.`;
-  const text = `${trouble.replace(/\.?$/, '.')} ${since} It is tried again all the time.`;
-  if (stale.textContent !== text) stale.replaceChildren(icon('warn'), h('span', {}, text));
+      ? 'No data has been received yet.'
+      : `Last updated at ${formatTime(new Date(lastAtMs).toISOString())}.`;
+  const text = `${problem.replace(/\.?$/, '.')} ${since} Retrying automatically.`;
+  if (stale.textContent !== text) stale.replaceChildren(renderIcon('warn'), h('span', {}, text));
 }
 
-let stop = () => {};
-function begin() {
-  // The link of `pgswarm page`, opened by a browser that is logged in already.
+let unsubscribe = () => {};
+function subscribeToSelectedCluster() {
+  // Remove the token from the URL if a logged-in browser opens a `pgswarm page` link.
   if (location.hash.startsWith('#token=')) history.replaceState(null, '', '/');
-  // Put there by the page that asks for the token.
+  // Remove the query string that the login page adds when it redirects.
   if (location.search !== '') history.replaceState(null, '', `/${location.hash}`);
-  stop();
-  chosen = decodeURIComponent(/^#\/(.*)$/.exec(location.hash)?.[1] ?? '');
-  stop = listen(chosen, { changed: show, connected: showConnection });
+  unsubscribe();
+  selectedCluster = decodeURIComponent(/^#\/(.*)$/.exec(location.hash)?.[1] ?? '');
+  unsubscribe = subscribeToOverview(selectedCluster, {
+    onUpdate: renderOverview,
+    onConnectionChange: renderConnectionState,
+  });
 }
 
 // ── the theme ────────────────────────────────────────────────────────────────────────────────
 
 const THEMES = /** @type {const} */ ([
-  [undefined, 'auto', 'theme: as the system'],
-  ['light', 'sun', 'theme: light'],
-  ['dark', 'moon', 'theme: dark'],
+  [undefined, 'auto', 'Theme: system'],
+  ['light', 'sun', 'Theme: light'],
+  ['dark', 'moon', 'Theme: dark'],
 ]);
 
-function showTheme() {
+function renderThemeButton() {
   const root = document.documentElement;
   const current = THEMES.findIndex(([theme]) => theme === root.dataset['theme']);
-  const [, name, words] = THEMES[Math.max(0, current)] ?? THEMES[0];
+  const [, name, label] = THEMES[Math.max(0, current)] ?? THEMES[0];
   const button = byId('theme');
-  button.replaceChildren(icon(name));
-  button.setAttribute('aria-label', words);
-  button.title = words;
+  button.replaceChildren(renderIcon(name));
+  button.setAttribute('aria-label', label);
+  button.title = label;
   button.onclick = () => {
     const [next] = THEMES[(current + 1) % THEMES.length] ?? THEMES[0];
     if (next === undefined) {
@@ -144,14 +154,14 @@ function showTheme() {
       root.dataset['theme'] = next;
       localStorage.setItem('theme', next);
     }
-    showTheme();
+    renderThemeButton();
     document.dispatchEvent(new Event('themechange'));
   };
 }
 
-showTheme();
+renderThemeButton();
 addEventListener('hashchange', () => {
-  // `#content` is a place in the page.
-  if (/^(#\/.*)?$/.test(location.hash)) begin();
+  // Anchors such as `#content` do not select a cluster.
+  if (/^(#\/.*)?$/.test(location.hash)) subscribeToSelectedCluster();
 });
-begin();
+subscribeToSelectedCluster();

@@ -1,37 +1,41 @@
 /**
- * All clusters: as a switch in the bar, and as the page where none is chosen.
+ * Renders the cluster tabs, and the cluster list that appears when no cluster is selected.
  * @typedef {import('../core/overview').ClusterSummary} ClusterSummary
  */
-import { h, icon } from './dom.mjs';
-import { size } from './format.mjs';
-import { badge } from './headline.mjs';
-import { isFollowing } from './topology.mjs';
+import { h, renderIcon, renderMessage } from './dom.mjs';
+import { formatBytes } from './format.mjs';
+import { renderPhaseBadge } from './headline.mjs';
+import { isReplicating } from './topology.mjs';
 
 /** @param {string} name */
-export const linkTo = (name) => `#/${encodeURIComponent(name)}`;
+export const buildClusterLink = (name) => `#/${encodeURIComponent(name)}`;
 
-/** More are chosen from the list of all. */
+/** With more clusters than this, only the selected cluster gets a tab. */
 const TABS_MAX = 6;
 
 /**
  * @param {readonly ClusterSummary[]} clusters
- * @param {string | null} shown
+ * @param {string | null} selected
  */
-export function clusterTabs(clusters, shown) {
+export function renderClusterTabs(clusters, selected) {
   if (clusters.length < 2) return h('ul');
   const tabs =
-    clusters.length > TABS_MAX ? clusters.filter(({ name }) => name === shown) : clusters;
+    clusters.length > TABS_MAX ? clusters.filter(({ name }) => name === selected) : clusters;
   return h(
     'ul',
     {},
-    h('li', {}, h('a', { href: '#/', 'aria-current': shown === null && 'page' }, 'All clusters')),
+    h(
+      'li',
+      {},
+      h('a', { href: '#/', 'aria-current': selected === null && 'page' }, 'All clusters'),
+    ),
     ...tabs.map(({ name, troubles }) =>
       h(
         'li',
         { 'data-key': name },
         h(
           'a',
-          { href: linkTo(name), 'aria-current': name === shown && 'page' },
+          { href: buildClusterLink(name), 'aria-current': name === selected && 'page' },
           name,
           troubles.length > 0 &&
             h('span', { class: 'count', title: troubles.join('; ') }, troubles.length),
@@ -42,24 +46,24 @@ export function clusterTabs(clusters, shown) {
 }
 
 /** @param {readonly ClusterSummary[]} clusters */
-export function clusterList(clusters) {
+export function renderClusterList(clusters) {
   return h(
     'section',
     { 'aria-labelledby': 'all-title' },
     h('h1', { id: 'all-title' }, 'All clusters'),
-    h('ul', { class: 'cards' }, ...clusters.map(card)),
+    h('ul', { class: 'cards' }, ...clusters.map(renderClusterCard)),
   );
 }
 
 /** @param {ClusterSummary} cluster */
-function card({ name, phase, servers, primary, troubles }) {
+function renderClusterCard({ name, phase, servers, primary, troubles }) {
   return h(
     'li',
     { 'data-key': name },
     h(
       'a',
-      { class: 'card', href: linkTo(name) },
-      h('h2', {}, name, ' ', badge(phase)),
+      { class: 'card', href: buildClusterLink(name) },
+      h('h2', {}, name, ' ', renderPhaseBadge(phase)),
       h(
         'ul',
         { class: 'rows' },
@@ -67,42 +71,40 @@ function card({ name, phase, servers, primary, troubles }) {
           h(
             'li',
             { class: server.name === primary ? 'primary' : '' },
-            icon(server.name === primary ? 'primary' : 'standby'),
+            renderIcon(server.name === primary ? 'primary' : 'standby'),
             h('strong', {}, server.name),
             h('span', {}, server.node ?? 'no node'),
             h(
               'span',
-              { class: server.state === 'running' || isFollowing(server) ? '' : 'no' },
-              server.lagBytes === null ? server.state : `${server.state}, ${size(server.lagBytes)}`,
+              { class: server.state === 'running' || isReplicating(server) ? '' : 'no' },
+              server.lagBytes === null
+                ? server.state
+                : `${server.state}, ${formatBytes(server.lagBytes)}`,
             ),
           ),
         ),
       ),
-      troubles.map((each) => h('p', { class: 'no' }, icon('warn'), h('span', {}, each))),
+      troubles.map((each) => h('p', { class: 'no' }, renderIcon('warn'), renderMessage(each))),
     ),
   );
 }
 
-export const noCluster = () =>
+export const renderEmptyState = () =>
   h(
     'section',
     { class: 'blank' },
-    h('h1', {}, 'No cluster yet'),
-    h(
-      'p',
-      {},
-      'One file names the servers and which of them is the primary. On a manager of the Swarm:',
-    ),
-    h('pre', {}, h('code', {}, 'pgswarm apply -f examples/pair.yaml')),
-    h('p', {}, 'It appears here as soon as it is declared.'),
+    h('h1', {}, 'No clusters yet'),
+    h('p', {}, 'To create a cluster, run these commands on a Swarm manager:'),
+    h('pre', {}, h('code', {}, 'pgswarm init orders > orders.yaml\npgswarm apply -f orders.yaml')),
+    h('p', {}, 'The cluster appears here as soon as you apply its file.'),
   );
 
 /** @param {string} name */
-export const unknownCluster = (name) =>
+export const renderClusterNotFound = (name) =>
   h(
     'section',
     { class: 'blank' },
-    h('h1', {}, `Nothing is known of ${name}`),
-    h('p', {}, 'There is no cluster of that name, or the operator has not looked at it yet.'),
+    h('h1', {}, `Cluster ${name} not found`),
+    h('p', {}, 'The cluster does not exist, or the operator has not observed it yet.'),
     h('p', {}, h('a', { href: '#/' }, 'All clusters')),
   );

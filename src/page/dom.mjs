@@ -1,12 +1,13 @@
 /**
- * Elements, and how a tree becomes another one. Text is only ever text: nothing here takes HTML.
+ * Helpers that create and update DOM elements. They never parse strings as HTML, which prevents
+ * script injection.
  * @typedef {Node | string | number | null | false | undefined} Child
  * @typedef {Record<string, string | number | boolean | null | undefined>} Attributes
  */
 
 /**
- * `h('p', { class: 'note' }, 'text')`. An attribute that is null or false is left out; one that
- * begins with `--` is a property of CSS.
+ * Creates an element, as in `h('p', { class: 'note' }, 'text')`. Null and false attributes are
+ * omitted. Names that start with `--` set CSS custom properties.
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} tag
  * @param {Attributes} [attributes]
@@ -34,7 +35,7 @@ export function h(tag, attributes = {}, ...children) {
  */
 const isAbsent = (value) => value === null || value === undefined || value === false;
 
-/** 16 × 16, drawn with lines. */
+/** SVG path data for 16 × 16 outline icons. */
 const ICONS = {
   good: 'M3 8.5l3.2 3.2L13 5',
   warn: 'M8 2.5 14.5 13.5H1.5zM8 6.5v3M8 11.5v.2',
@@ -53,11 +54,11 @@ const ICONS = {
 /** @typedef {keyof typeof ICONS} Icon */
 
 /**
- * Always beside a word that says the same.
+ * Icons are hidden from screen readers, so each icon needs an adjacent text label.
  * @param {Icon} name
  * @returns {SVGElement}
  */
-export function icon(name) {
+export function renderIcon(name) {
   const svg = document.createElementNS('http://www.w3.org/2000/svg', 'svg');
   for (const [attribute, value] of [
     ['viewBox', '0 0 16 16'],
@@ -73,67 +74,75 @@ export function icon(name) {
 }
 
 /**
- * A moment, with the exact time behind it.
+ * Renders a `time` element whose tooltip shows the exact date and time.
  * @param {string} at ISO 8601
  * @param {string} text
  */
-export const time = (at, text) =>
+export const renderTime = (at, text) =>
   h('time', { datetime: at, title: new Date(at).toLocaleString() }, text);
 
 /**
- * Makes `live` what `fresh` is and keeps every element that stays: focus, selection, scrolling,
- * opened details and running transitions are not lost. What has `data-own` looks after its content
- * itself.
- * @param {Element} live
- * @param {Element} fresh
+ * Renders a message with each validation error and hint on its own line. The operator puts the
+ * first error on the same line as the file name, so a line break is inserted there.
+ * @param {string} message
  */
-export function morph(live, fresh) {
+export const renderMessage = (message) =>
+  h('span', { class: 'message' }, message.replaceAll(/: (?=(?:error|warning): )/g, ':\n'));
+
+/**
+ * Updates `live` in place to match `target`. Reusing elements preserves focus, selection, scroll
+ * positions, expanded details and transitions. Children of `data-own` elements are left unchanged.
+ * @param {Element} live
+ * @param {Element} target
+ */
+export function patchElement(live, target) {
   for (const { name } of [...live.attributes]) {
     const isKept = name === 'open' || name === 'style';
-    if (!isKept && !fresh.hasAttribute(name)) live.removeAttribute(name);
+    if (!isKept && !target.hasAttribute(name)) live.removeAttribute(name);
   }
-  for (const { name, value } of fresh.attributes) {
+  for (const { name, value } of target.attributes) {
     if (name !== 'style' && live.getAttribute(name) !== value) live.setAttribute(name, value);
   }
-  if (live instanceof HTMLElement && fresh instanceof HTMLElement) {
-    // An attribute `style` that is set from a script is refused by our policy; its text is not.
-    if (live.style.cssText !== fresh.style.cssText) live.style.cssText = fresh.style.cssText;
+  if (live instanceof HTMLElement && target instanceof HTMLElement) {
+    // The content security policy blocks setting the `style` attribute, but allows `cssText`.
+    if (live.style.cssText !== target.style.cssText) live.style.cssText = target.style.cssText;
   }
-  if (!fresh.hasAttribute('data-own')) morphChildren(live, fresh);
+  if (!target.hasAttribute('data-own')) patchChildren(live, target);
 }
 
 /**
  * @param {Element} live
- * @param {Element} fresh
+ * @param {Element} target
  */
-function morphChildren(live, fresh) {
-  const all = [...fresh.childNodes];
-  for (const [index, wanted] of all.entries()) {
-    const match = matching(live, index, wanted);
+function patchChildren(live, target) {
+  const all = [...target.childNodes];
+  for (const [index, targetChild] of all.entries()) {
+    const match = findMatchingChild(live, index, targetChild);
     if (match === null) {
-      live.insertBefore(wanted, live.childNodes[index] ?? null);
+      live.insertBefore(targetChild, live.childNodes[index] ?? null);
       continue;
     }
     if (live.childNodes[index] !== match) live.insertBefore(match, live.childNodes[index] ?? null);
-    if (match instanceof Element && wanted instanceof Element) morph(match, wanted);
-    else if (match.nodeValue !== wanted.nodeValue) match.nodeValue = wanted.nodeValue;
+    if (match instanceof Element && targetChild instanceof Element)
+      patchElement(match, targetChild);
+    else if (match.nodeValue !== targetChild.nodeValue) match.nodeValue = targetChild.nodeValue;
   }
   while (live.childNodes.length > all.length) live.lastChild?.remove();
 }
 
 /**
- * The one with the same key; without keys, the one in the same place.
+ * Finds a reusable child by its key, or by its position if it has no key.
  * @param {Element} live
  * @param {number} index
- * @param {Node} wanted
+ * @param {Node} targetChild
  */
-function matching(live, index, wanted) {
-  const key = keyOf(wanted);
+function findMatchingChild(live, index, targetChild) {
+  const key = getKey(targetChild);
   const rest = [...live.childNodes].slice(index);
-  const found = key === null ? rest[0] : rest.find((each) => keyOf(each) === key);
-  const isSame = found?.nodeName === wanted.nodeName && keyOf(found) === key;
+  const found = key === null ? rest[0] : rest.find((each) => getKey(each) === key);
+  const isSame = found?.nodeName === targetChild.nodeName && getKey(found) === key;
   return isSame ? found : null;
 }
 
 /** @param {Node} node */
-const keyOf = (node) => (node instanceof Element ? node.getAttribute('data-key') : null);
+const getKey = (node) => (node instanceof Element ? node.getAttribute('data-key') : null);

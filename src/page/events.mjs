@@ -1,16 +1,16 @@
 /**
- * What has happened, on an axis of time and as sentences, the newest first.
+ * Renders the cluster's events on a time axis and as a list, newest first.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {import('../core/state').ClusterEvent} ClusterEvent
  * @typedef {import('./dom.mjs').Icon} Icon
  */
-import { h, icon, time } from './dom.mjs';
-import { clock, count, day, ticks } from './format.mjs';
+import { h, renderIcon, renderMessage, renderTime } from './dom.mjs';
+import { formatTime, formatCount, formatDate, computeTimeTicks } from './format.mjs';
 
-const SHOWN_MAX = 60;
+const VISIBLE_EVENTS_MAX = 60;
 
-/** What kind of event a rule makes; the first that matches. */
-const KINDS = /** @type {const} */ ([
+/** The first pattern that matches an event's rule ID determines its colour and icon. */
+const EVENT_STYLES = /** @type {const} */ ([
   [/^(failover|record-loss)|-(refused|undo|give-up|failed)$/, 'bad', 'warn'],
   [/^(switchover|promotion|restore|override)/, 'busy', 'change'],
   [/^(declare|initialise|adopt|delete)/, 'accent', 'begin'],
@@ -20,8 +20,12 @@ const KINDS = /** @type {const} */ ([
  * @param {ClusterEvent} event
  * @returns {{ readonly tone: string, readonly shape: Icon }}
  */
-export function kindOf({ rule }) {
-  const [, tone, shape] = KINDS.find(([words]) => words.test(rule)) ?? [null, 'quiet', 'begin'];
+export function getEventStyle({ rule }) {
+  const [, tone, shape] = EVENT_STYLES.find(([pattern]) => pattern.test(rule)) ?? [
+    null,
+    'quiet',
+    'begin',
+  ];
   return { tone, shape };
 }
 
@@ -29,40 +33,40 @@ export function kindOf({ rule }) {
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
-export function timeline({ events, losses }, nowMs) {
-  const shown = events.slice(-SHOWN_MAX);
+export function renderEvents({ events, losses }, nowMs) {
+  const shown = events.slice(-VISIBLE_EVENTS_MAX);
   const unknown = losses.filter(({ measured }) => measured === null).length;
   return h(
     'section',
-    { class: 'panel', 'aria-labelledby': 'events-title' },
-    h('h2', { id: 'events-title' }, 'Timeline', h('small', {}, count(events.length, 'event'))),
+    { class: 'panel event-panel', 'aria-labelledby': 'events-title' },
+    h('h2', { id: 'events-title' }, 'Events', h('small', {}, formatCount(events.length, 'event'))),
     losses.length > 0 &&
       h(
         'p',
         { class: 'note no' },
-        icon('warn'),
-        `${count(losses.length, 'failover')} in the loss ledger`,
-        unknown > 0 && `; loss unknown for ${unknown}`,
+        renderIcon('warn'),
+        `${formatCount(losses.length, 'failover')} with possible or confirmed data loss`,
+        unknown > 0 && ` (${unknown} not measured)`,
       ),
     events.length === 0
-      ? h('p', { class: 'empty' }, 'Nothing has happened yet.')
-      : axis(shown, nowMs),
+      ? h('p', { class: 'empty' }, 'No events yet.')
+      : renderEventAxis(shown, nowMs),
     h(
       'ol',
-      { class: 'events scroll', tabindex: '0', 'aria-label': 'Events, the newest first' },
-      ...withDays(shown.toReversed()),
+      { class: 'events scroll', tabindex: '0', 'aria-label': 'Events, newest first' },
+      ...renderEventsByDay(shown.toReversed()),
     ),
   );
 }
 
 /** @param {readonly ClusterEvent[]} events newest first */
-function withDays(events) {
-  let before = '';
+function renderEventsByDay(events) {
+  let previousDate = '';
   return events.flatMap((event, index) => {
-    const today = day(event.at);
-    const heading = today === before ? [] : [h('li', { class: 'day' }, today)];
-    before = today;
-    return [...heading, entry(event, events.length - index)];
+    const date = formatDate(event.at);
+    const heading = date === previousDate ? [] : [h('li', { class: 'day' }, date)];
+    previousDate = date;
+    return [...heading, renderEvent(event, events.length - index)];
   });
 }
 
@@ -70,14 +74,14 @@ function withDays(events) {
  * @param {ClusterEvent} event
  * @param {number} number
  */
-function entry(event, number) {
-  const { tone, shape } = kindOf(event);
+function renderEvent(event, number) {
+  const { tone, shape } = getEventStyle(event);
   return h(
     'li',
     { class: tone, 'data-key': `${event.at} ${event.rule} ${number}` },
-    icon(shape),
-    time(event.at, clock(event.at)),
-    h('p', {}, event.message, ' ', h('code', {}, event.rule)),
+    renderIcon(shape),
+    renderTime(event.at, formatTime(event.at)),
+    h('p', {}, renderMessage(event.message), ' ', h('code', {}, event.rule)),
   );
 }
 
@@ -85,7 +89,7 @@ function entry(event, number) {
  * @param {readonly ClusterEvent[]} events
  * @param {number} nowMs
  */
-function axis(events, nowMs) {
+function renderEventAxis(events, nowMs) {
   const firstMs = Math.min(...events.map(({ at }) => Date.parse(at)), nowMs - 60_000);
   const startMs = firstMs - (nowMs - firstMs) * 0.02;
   const at = (/** @type {number} */ ms) =>
@@ -98,8 +102,8 @@ function axis(events, nowMs) {
       { class: 'track' },
       ...events.map((event) =>
         h('span', {
-          class: `mark ${kindOf(event).tone}`,
-          title: `${clock(event.at)} ${event.message}`,
+          class: `mark ${getEventStyle(event).tone}`,
+          title: `${formatTime(event.at)} ${event.message}`,
           '--at': at(Date.parse(event.at)),
         }),
       ),
@@ -107,7 +111,9 @@ function axis(events, nowMs) {
     h(
       'div',
       { class: 'axis' },
-      ...ticks(startMs, nowMs, 4).map(({ atMs, label }) => h('span', { '--at': at(atMs) }, label)),
+      ...computeTimeTicks(startMs, nowMs, 4).map(({ atMs, label }) =>
+        h('span', { '--at': at(atMs) }, label),
+      ),
     ),
   );
 }

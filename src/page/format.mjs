@@ -1,18 +1,18 @@
-/** Numbers as people read them. Pure. */
+/** Pure functions that format sizes, durations and times for display. */
 
-const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
+const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
 /**
- * `0 B`, `1.5 kB`, `24 MB`: powers of 1024, as PostgreSQL counts.
+ * Formats a size such as `1.5 kB`. Units are powers of 1024, as in PostgreSQL.
  * @param {number} bytes
  */
-export function size(bytes) {
-  const power = bytes < 1 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log2(bytes) / 10));
+export function formatBytes(bytes) {
+  const power = bytes < 1 ? 0 : Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(bytes) / 10));
   const value = bytes / 1024 ** power;
-  return `${power > 0 && value < 10 ? value.toFixed(1) : Math.round(value)} ${UNITS[power] ?? ''}`;
+  return `${power > 0 && value < 10 ? value.toFixed(1) : Math.round(value)} ${BYTE_UNITS[power] ?? ''}`;
 }
 
-const STEPS = /** @type {const} */ ([
+const DURATION_UNITS = /** @type {const} */ ([
   [86_400, 'd'],
   [3_600, 'h'],
   [60, 'min'],
@@ -20,41 +20,42 @@ const STEPS = /** @type {const} */ ([
 ]);
 
 /**
- * One unit, rounded down: `3 h`.
+ * Formats a duration in the largest unit that fits, rounded down, such as `3 h`.
  * @param {number} ms
  */
-export function span(ms) {
+export function formatDuration(ms) {
   const seconds = Math.max(0, ms) / 1000;
-  const [length, unit] = STEPS.find(([each]) => seconds >= each) ?? [1, 's'];
+  const [length, unit] = DURATION_UNITS.find(([each]) => seconds >= each) ?? [1, 's'];
   return `${Math.floor(seconds / length)} ${unit}`;
 }
 
 /**
- * `3 h ago`, `in 3 h`, `just now`.
+ * Formats a time relative to now, such as `3 h ago`, `in 3 h` or `just now`.
  * @param {string} at ISO 8601
  * @param {number} nowMs
  */
-export function age(at, nowMs) {
+export function formatRelativeTime(at, nowMs) {
   const ms = nowMs - Date.parse(at);
   if (Math.abs(ms) < 1000) return 'just now';
-  return ms < 0 ? `in ${span(-ms)}` : `${span(ms)} ago`;
+  return ms < 0 ? `in ${formatDuration(-ms)}` : `${formatDuration(ms)} ago`;
 }
 
 /**
- * A write gap: milliseconds up to a second, then seconds.
+ * Formats write downtime in milliseconds if it is below one second, and otherwise in seconds.
  * @param {number} ms
  */
-export const gap = (ms) => (ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`);
+export const formatDowntime = (ms) =>
+  ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
 
 /**
- * `1 backup`, `2 backups`
+ * Formats a count with a singular or plural noun, such as `1 backup` or `2 backups`.
  * @param {number} count
  * @param {string} noun
  */
-export const count = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
+export const formatCount = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 /** @param {string} at ISO 8601 */
-export const clock = (at) =>
+export const formatTime = (at) =>
   new Date(at).toLocaleTimeString('en-GB', {
     hour: '2-digit',
     minute: '2-digit',
@@ -62,7 +63,7 @@ export const clock = (at) =>
   });
 
 /** @param {string} at ISO 8601 */
-export const day = (at) =>
+export const formatDate = (at) =>
   new Date(at).toLocaleDateString('en-GB', { weekday: 'short', day: 'numeric', month: 'short' });
 
 const TICK_SECONDS = [
@@ -70,18 +71,18 @@ const TICK_SECONDS = [
 ];
 
 /**
- * Round moments between two, about `wanted` of them.
+ * Returns about `targetCount` axis ticks, placed at round times within the range.
  * @param {number} fromMs
  * @param {number} toMs
- * @param {number} wanted
+ * @param {number} targetCount
  * @returns {readonly { readonly atMs: number, readonly label: string }[]}
  */
-export function ticks(fromMs, toMs, wanted = 5) {
-  const least = (toMs - fromMs) / 1000 / wanted;
+export function computeTimeTicks(fromMs, toMs, targetCount = 5) {
+  const minSeconds = (toMs - fromMs) / 1000 / targetCount;
   const seconds =
-    TICK_SECONDS.find((each) => each >= least) ?? Math.ceil(least / 604_800) * 604_800;
+    TICK_SECONDS.find((each) => each >= minSeconds) ?? Math.ceil(minSeconds / 604_800) * 604_800;
   const stepMs = seconds * 1000;
-  // Days begin at midnight here, not in Greenwich.
+  // Align the ticks with midnight in the local time zone rather than UTC.
   const shiftMs = new Date(toMs).getTimezoneOffset() * 60_000;
   const marks = [];
   for (
@@ -89,7 +90,7 @@ export function ticks(fromMs, toMs, wanted = 5) {
     at <= toMs;
     at += stepMs
   ) {
-    marks.push({ atMs: at, label: tickLabel(new Date(at), seconds) });
+    marks.push({ atMs: at, label: formatTickLabel(new Date(at), seconds) });
   }
   return marks;
 }
@@ -98,9 +99,9 @@ export function ticks(fromMs, toMs, wanted = 5) {
  * @param {Date} at
  * @param {number} seconds
  */
-function tickLabel(at, seconds) {
+function formatTickLabel(at, seconds) {
   if (seconds >= 86_400 || (at.getHours() === 0 && at.getMinutes() === 0)) {
     return at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' });
   }
-  return clock(at.toISOString()).slice(0, seconds < 60 ? 8 : 5);
+  return formatTime(at.toISOString()).slice(0, seconds < 60 ? 8 : 5);
 }

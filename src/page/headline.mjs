@@ -1,16 +1,15 @@
 /**
- * What a cluster is, and what happens to it now: its name and phase, the decision of this moment,
- * and the conditions with their reasons.
+ * Renders the top of a cluster's page: its name, phase and key facts, and the operator's activity.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {import('../core/status').Phase} Phase
- * @typedef {import('../core/status').Condition} Condition
  * @typedef {import('./dom.mjs').Icon} Icon
  */
-import { h, icon, time } from './dom.mjs';
-import { age, gap, size } from './format.mjs';
+import { listFailedConditions } from './conditions.mjs';
+import { h, renderIcon, renderTime } from './dom.mjs';
+import { formatRelativeTime, formatDowntime, formatBytes } from './format.mjs';
 
 /** @type {Readonly<Record<Phase, { readonly tone: string, readonly icon: Icon }>>} */
-const PHASES = {
+const PHASE_STYLES = {
   Ready: { tone: 'good', icon: 'good' },
   Degraded: { tone: 'warn', icon: 'warn' },
   Unavailable: { tone: 'bad', icon: 'bad' },
@@ -22,30 +21,34 @@ const PHASES = {
 };
 
 /** @param {Phase} phase */
-export const badge = (phase) =>
-  h('span', { class: `badge ${PHASES[phase].tone}` }, icon(PHASES[phase].icon), phase);
+export const renderPhaseBadge = (phase) =>
+  h(
+    'span',
+    { class: `badge ${PHASE_STYLES[phase].tone}` },
+    renderIcon(PHASE_STYLES[phase].icon),
+    phase,
+  );
 
 /**
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
-export function headline(cluster, nowMs) {
-  const { primary, term, timeline, generation, synchronous, lastChange, endpoints = [] } = cluster;
+export function renderHeadline(cluster, nowMs) {
+  const { primary, term, timeline, generation, synchronous, lastChange } = cluster;
   return h(
     'header',
     { class: 'headline' },
-    h('h1', {}, cluster.cluster, ' ', badge(cluster.phase)),
-    answer(cluster),
+    h('h1', {}, cluster.cluster, ' ', renderPhaseBadge(cluster.phase)),
+    renderWriteAvailability(cluster),
     h(
       'dl',
       { class: 'facts' },
-      fact('primary', primary ?? 'none'),
-      endpoints.length > 0 && fact('endpoint', endpoints.join(', ')),
-      fact('term', term),
-      fact('timeline', timeline ?? 'unknown'),
-      fact('generation', generation),
-      synchronous !== null && fact('commits wait for', synchronous.wanted ?? 'nobody'),
-      lastChange !== null && fact('last change', changeText(lastChange, nowMs)),
+      renderFact('primary', primary ?? 'none'),
+      renderFact('term', term),
+      renderFact('timeline', timeline ?? 'unknown'),
+      renderFact('generation', generation),
+      synchronous !== null && renderFact('commits wait for', synchronous.wanted ?? 'no standby'),
+      lastChange !== null && renderFact('last change', renderLastChange(lastChange, nowMs)),
     ),
   );
 }
@@ -54,88 +57,55 @@ export function headline(cluster, nowMs) {
  * @param {string} name
  * @param {import('./dom.mjs').Child} value
  */
-const fact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
+const renderFact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
 
 /**
  * @param {import('../core/state').LastChange} change
  * @param {number} nowMs
  */
-function changeText(change, nowMs) {
+function renderLastChange(change, nowMs) {
   const { kind, from, to, writeGapMs, areCommitsWaiting, at } = change;
   const servers = from === null || from === to ? to : `${from} → ${to}`;
-  const words = [`${kind} ${servers}`];
-  if (writeGapMs !== null) words.push(`${gap(writeGapMs)} without writes`);
-  if (areCommitsWaiting) words.push('commits wait for a standby still');
-  if (kind === 'failover') words.push(lossText(change));
-  return h('span', {}, `${words.join(', ')}, `, time(at, age(at, nowMs)));
+  const text = [`${kind} ${servers}`];
+  if (writeGapMs !== null) text.push(`${formatDowntime(writeGapMs)} write downtime`);
+  if (areCommitsWaiting) text.push('commits are still waiting for a standby');
+  if (kind === 'failover') text.push(formatDataLoss(change));
+  return h('span', {}, `${text.join(', ')}, `, renderTime(at, formatRelativeTime(at, nowMs)));
 }
 
 /** @param {import('../core/state').LastChange} failover */
-function lossText({ loss, lostBytes }) {
-  if (loss === 'none') return 'nothing lost';
-  if (loss === 'measured') return `${size(lostBytes)} lost`;
-  return lostBytes === 0 ? 'loss unknown' : `loss unknown (at least ${size(lostBytes)})`;
+function formatDataLoss({ loss, lostBytes }) {
+  if (loss === 'none') return 'no data lost';
+  if (loss === 'measured') return `${formatBytes(lostBytes)} lost`;
+  return lostBytes === 0
+    ? 'data loss unknown'
+    : `data loss unknown (at least ${formatBytes(lostBytes)})`;
 }
 
 /**
- * What a person wants to know first.
+ * Shows whether the cluster is accepting writes.
  * @param {ClusterDetail} cluster
  */
-export function answer({ primary, servers, phase, conditions }) {
+export function renderWriteAvailability({ primary, servers, phase, conditions }) {
   const server = servers.find(({ name, role }) => name === primary && role === 'primary');
   const ready = conditions.find(({ type }) => type === 'Ready');
   const canWrite = server !== undefined && ready?.status === 'True';
-  const [tone, words] = canWrite
-    ? ['good', `Clients can write: ${server.name} on ${server.node ?? 'its node'} is the primary`]
+  const [tone, text] = canWrite
+    ? [
+        'good',
+        `Accepting writes: the primary is ${server.name} on ${server.node ?? 'an unknown node'}`,
+      ]
     : phase === 'Creating'
-      ? ['busy', 'Clients cannot write yet: the cluster is being created']
-      : ['bad', 'Clients cannot write'];
-  return h('p', { class: `answer ${tone}` }, icon(canWrite ? 'good' : 'bad'), words);
+      ? ['busy', 'Not accepting writes yet: the cluster is being created']
+      : ['bad', 'Not accepting writes'];
+  return h('p', { class: `answer ${tone}` }, renderIcon(canWrite ? 'good' : 'bad'), text);
 }
 
 /**
- * @param {readonly Condition[]} conditions
- * @returns {readonly Condition[]}
- */
-export const troublesOf = (conditions) => conditions.filter(({ status }) => status === 'False');
-
-/**
- * What is not as it should be, with what to do; null: nothing.
- * @param {ClusterDetail} cluster
- * @param {number} nowMs
- */
-export function attention({ conditions: all, warnings = [], decision: { because } }, nowMs) {
-  const troubles = troublesOf(all);
-  if (troubles.length + warnings.length === 0) return null;
-  // One unavailable server affects many conditions. They share an entry so that the cause stands out.
-  const unknown = troubles.filter(({ reason }) => reason === 'ServerUnavailable');
-  const failed = troubles.filter((each) => !unknown.includes(each));
-  return h(
-    'section',
-    { class: 'attention', 'aria-label': 'What needs attention' },
-    h(
-      'ul',
-      { class: 'conditions' },
-      ...failed.map((each) => trouble(each, because, nowMs)),
-      unknown.length > 0 &&
-        warning({
-          reason: 'ServerUnavailable',
-          message: `Unknown while a server is unavailable: ${unknown.map(({ type }) => words(type)).join(', ')}`,
-        }),
-      ...warnings.map(warning),
-    ),
-  );
-}
-
-/** @param {import('../core/conditions/warnings').Warning} warning */
-const warning = ({ reason, message }) =>
-  h('li', { class: 'warning', 'data-key': reason }, icon('warn'), h('strong', {}, message));
-
-/**
- * The decision of this moment: what is done, or what is waited for, and what else was found.
+ * Renders the operator's current action or reason for waiting, followed by its other findings.
  * @param {ClusterDetail} cluster
  */
-export function decision({
+export function renderDecision({
   decision: { rule, because },
   steps,
   findings,
@@ -143,30 +113,30 @@ export function decision({
   phase,
   conditions,
 }) {
-  const isSaid = (/** @type {string} */ sentence) =>
-    troublesOf(conditions).some(({ message }) => message.includes(sentence));
-  const others = findings.filter((each) => !isSaid(each.because));
-  const isQuiet = rule === 'steady';
+  const isAlreadyShown = (/** @type {string} */ sentence) =>
+    listFailedConditions(conditions).some(({ message }) => message.includes(sentence));
+  const others = findings.filter((each) => !isAlreadyShown(each.because));
+  const isIdle = rule === 'steady';
   // The operator is also idle when it cannot fix a problem, such as a rejected spec.
-  if (isQuiet && troublesOf(conditions).length > 0) return null;
+  if (isIdle && listFailedConditions(conditions).length > 0) return null;
   const isBusy = steps.length > 0 || change !== null;
-  const [title, tone] = isQuiet
-    ? ['Nothing to do', 'idle']
+  const [title, tone] = isIdle
+    ? ['Idle', 'idle']
     : isBusy
-      ? ['Now it does', 'busy']
-      : ['Now it waits', PHASES[phase].tone];
+      ? ['In progress', 'busy']
+      : ['Waiting', PHASE_STYLES[phase].tone];
   return h(
     'section',
-    { class: `decision ${tone ?? ''}`, 'aria-label': 'The decision of this moment' },
+    { class: `decision ${tone ?? ''}`, 'aria-label': 'Operator activity' },
     h(
       'p',
       { class: 'because' },
-      icon(isQuiet ? 'none' : isBusy ? 'change' : 'wait'),
+      renderIcon(isIdle ? 'none' : isBusy ? 'change' : 'wait'),
       h('strong', {}, `${title}:`),
       h('span', {}, because),
-      h('code', { title: 'the rule that decided' }, rule),
+      h('code', { title: 'ID of the rule that made this decision' }, rule),
     ),
-    change !== null && phases(change),
+    change !== null && renderRoleChangeProgress(change),
     steps.length > 0 && h('ol', { class: 'steps' }, ...steps.map((each) => h('li', {}, each))),
     others.length > 0 &&
       h(
@@ -177,84 +147,23 @@ export function decision({
   );
 }
 
-/** In the order in which they come; a switchover does not elect. */
+/** The phases of a role change, in order. Only a failover has an election. */
 const PHASE_ORDER = /** @type {const} */ (['electing', 'checkpointing', 'stopping', 'promoting']);
 
 /**
- * How far a change of role is.
+ * Renders the phases of a switchover or failover and highlights the current phase.
  * @param {import('../core/state').RoleChange} change
  */
-function phases({ kind, from, to, phase }) {
-  const own = PHASE_ORDER.filter((each) =>
+function renderRoleChangeProgress({ kind, from, to, phase }) {
+  const phases = PHASE_ORDER.filter((each) =>
     kind === 'failover' ? each === 'electing' || each === 'promoting' : each !== 'electing',
   );
   return h(
     'p',
     { class: 'phases' },
     h('strong', {}, `${kind} ${from} → ${to ?? '?'}`),
-    ...own.map((each) =>
+    ...phases.map((each) =>
       h('span', each === phase ? { class: 'current', 'aria-current': 'step' } : {}, each),
     ),
   );
 }
-
-/**
- * @param {ClusterDetail} cluster
- */
-export function conditions({ conditions: all }) {
-  const fine = all.filter(({ status }) => status === 'True');
-  const verified = fine.filter(({ reason }) => reason === 'AsDeclared');
-  const inactive = fine.filter((each) => !verified.includes(each));
-  const counts = Object.entries({
-    met: verified.length,
-    'not met': all.length - fine.length,
-    'not checked': inactive.length,
-  }).flatMap(([label, count]) => (count === 0 ? [] : [`${count} ${label}`]));
-  return h(
-    'section',
-    { class: 'panel', id: 'conditions', 'aria-labelledby': 'conditions-title' },
-    h('h2', { id: 'conditions-title' }, 'Conditions', h('small', {}, counts.join(', '))),
-    h(
-      'ul',
-      { class: 'conditions fine' },
-      ...[...verified, ...inactive].map(({ type, reason, message }) =>
-        h(
-          'li',
-          { 'data-key': type, class: reason !== 'AsDeclared' && 'inactive' },
-          icon(reason === 'AsDeclared' ? 'good' : 'none'),
-          h('div', {}, h('strong', {}, words(type)), h('p', {}, message)),
-        ),
-      ),
-    ),
-  );
-}
-
-/**
- * @param {Condition} condition
- * @param {string} said What stands above already.
- * @param {number} nowMs
- */
-function trouble({ type, reason, message, since }, said, nowMs) {
-  return h(
-    'li',
-    { class: 'trouble', 'data-key': type },
-    icon('bad'),
-    h(
-      'div',
-      {},
-      h('strong', {}, `not ${words(type)}`),
-      h('code', {}, reason),
-      since !== undefined &&
-        h('small', {}, 'since ', time(since, age(since, nowMs).replace(' ago', ''))),
-      h('a', { href: `/runbooks/${type}.md`, target: '_blank', rel: 'noopener' }, 'what to do'),
-      message !== said && h('p', {}, message),
-    ),
-  );
-}
-
-/**
- * `WalArchived` → `WAL archived`.
- * @param {string} type
- */
-const words = (type) =>
-  type.replaceAll(/(?<!^)([A-Z])/g, (letter) => ` ${letter.toLowerCase()}`).replace(/^Wal/, 'WAL');

@@ -1,21 +1,21 @@
 /**
- * The lag of every standby as it moves, since the page was opened, drawn by uPlot.
+ * Uses uPlot to chart each standby's replication lag. Sampling starts when the page is opened.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {{ readonly atMs: number, readonly lags: Readonly<Record<string, number | null>> }} Sample
  */
 import { h } from './dom.mjs';
-import { clock, size } from './format.mjs';
+import { formatTime, formatBytes } from './format.mjs';
 
-const SHOWN_MS = 5 * 60_000;
-/** The axis begins with this much, and grows with what is known. */
-const SHOWN_LEAST_MS = 60_000;
-const HEIGHT = 210;
-/** The least that the axis reaches to: nothing behind is a flat line at the bottom. */
-const LEAST_BYTES = 64 * 1024;
-/** Never by colour alone. */
-const DASHES = [[], [6, 4], [2, 3], [10, 3, 2, 3]];
+const TIME_RANGE_MAX_MS = 5 * 60_000;
+/** The time axis starts with this range and grows as samples arrive. */
+const TIME_RANGE_MIN_MS = 60_000;
+const CHART_HEIGHT_PX = 210;
+/** A minimum axis range keeps negligible lag at the bottom of the chart. */
+const LAG_AXIS_MIN_BYTES = 64 * 1024;
+/** Dash patterns make the series distinguishable without relying on colour. */
+const DASH_PATTERNS = [[], [6, 4], [2, 3], [10, 3, 2, 3]];
 
-/** One for each cluster that is looked at; it keeps what it has seen. */
+/** Collects and plots the lag samples of the selected cluster. */
 export class LagChart {
   /** @type {Sample[]} */
   #samples = [];
@@ -25,10 +25,10 @@ export class LagChart {
   #plot = null;
   #element = h('div', { class: 'chart', 'data-own': true });
   /** @type {number | null} */
-  #pointed = null;
+  #hoveredIndex = null;
   #theme = matchMedia('(prefers-color-scheme: dark)');
   #redraw = () => this.#rebuild();
-  #observer = new ResizeObserver(() => this.#fit());
+  #observer = new ResizeObserver(() => this.#resize());
 
   constructor() {
     this.#observer.observe(this.#element);
@@ -36,7 +36,7 @@ export class LagChart {
     document.addEventListener('themechange', this.#redraw);
   }
 
-  /** Nobody looks at it any more. */
+  /** Removes the event listeners and destroys the plot. */
   close() {
     this.#observer.disconnect();
     this.#theme.removeEventListener('change', this.#redraw);
@@ -45,24 +45,24 @@ export class LagChart {
   }
 
   /**
-   * @param {ClusterDetail | null} cluster null: nothing is known of this moment
+   * @param {ClusterDetail | null} cluster Null records a gap in the data.
    * @param {number} atMs
    */
   add(cluster, atMs) {
     const standbys = cluster?.servers.filter(({ name }) => name !== cluster.primary) ?? null;
     const lags = Object.fromEntries((standbys ?? []).map(({ name, lagBytes }) => [name, lagBytes]));
     this.#samples.push({ atMs, lags });
-    while ((this.#samples[0]?.atMs ?? atMs) < atMs - SHOWN_MS) this.#samples.shift();
+    while ((this.#samples[0]?.atMs ?? atMs) < atMs - TIME_RANGE_MAX_MS) this.#samples.shift();
     const names = standbys?.map(({ name }) => name) ?? this.#names;
-    const isOther = names.join() !== this.#names.join();
+    const haveStandbysChanged = names.join() !== this.#names.join();
     this.#names = names;
-    if (isOther || this.#plot === null) this.#rebuild();
+    if (haveStandbysChanged || this.#plot === null) this.#rebuild();
     else this.#plot.setData(this.#data());
   }
 
-  /** The section, with the values under the pointer or the newest ones. */
+  /** Renders the panel. The legend shows the sample under the pointer, or else the latest sample. */
   render() {
-    const sample = this.#samples[this.#pointed ?? this.#samples.length - 1];
+    const sample = this.#samples[this.#hoveredIndex ?? this.#samples.length - 1];
     const since = this.#samples[0];
     return h(
       'section',
@@ -74,11 +74,11 @@ export class LagChart {
         h(
           'small',
           {},
-          this.#pointed !== null && sample !== undefined
-            ? `at ${clock(new Date(sample.atMs).toISOString())}`
+          this.#hoveredIndex !== null && sample !== undefined
+            ? `at ${formatTime(new Date(sample.atMs).toISOString())}`
             : since === undefined
               ? ''
-              : `since ${clock(new Date(since.atMs).toISOString())}`,
+              : `since ${formatTime(new Date(since.atMs).toISOString())}`,
         ),
       ),
       h(
@@ -88,26 +88,29 @@ export class LagChart {
           h(
             'li',
             { 'data-key': name },
-            h('span', { class: `sample series-${index % DASHES.length}`, 'aria-hidden': 'true' }),
+            h('span', {
+              class: `sample series-${index % DASH_PATTERNS.length}`,
+              'aria-hidden': 'true',
+            }),
             name,
             ' ',
-            h('strong', {}, lagText(sample?.lags[name])),
+            h('strong', {}, formatLag(sample?.lags[name])),
           ),
         ),
       ),
       this.#names.length === 0
-        ? h('p', { class: 'empty', 'data-key': 'empty' }, 'There is no standby.')
+        ? h('p', { class: 'empty', 'data-key': 'empty' }, 'This cluster has no standbys.')
         : h('div', { class: 'chart', 'data-own': true, 'data-key': 'chart' }),
     );
   }
 
   /**
-   * Takes its place in the page, once the section is there.
-   * @param {Element | null} place
+   * Attaches the chart to its container. Call this after the panel has been rendered.
+   * @param {Element | null} container
    */
-  mount(place) {
-    if (place === null || this.#element.parentElement === place) return;
-    place.replaceChildren(this.#element);
+  mount(container) {
+    if (container === null || this.#element.parentElement === container) return;
+    container.replaceChildren(this.#element);
     this.#rebuild();
   }
 
@@ -118,10 +121,10 @@ export class LagChart {
     ];
   }
 
-  #fit() {
+  #resize() {
     const width = this.#element.clientWidth;
     if (this.#plot !== null && width > 0 && this.#plot.width !== width) {
-      this.#plot.setSize({ width, height: HEIGHT });
+      this.#plot.setSize({ width, height: CHART_HEIGHT_PX });
     }
   }
 
@@ -131,12 +134,12 @@ export class LagChart {
     this.#plot = null;
     if (uPlot === undefined || !this.#element.isConnected || this.#names.length === 0) return;
     this.#plot = new uPlot(this.#options(), this.#data(), this.#element);
-    this.#fit();
+    this.#resize();
   }
 
   #options() {
     const { fontFamily } = getComputedStyle(this.#element);
-    const colour = (/** @type {string} */ name) => probe(this.#element, name);
+    const colour = (/** @type {string} */ name) => resolveCssColour(this.#element, name);
     const axis = {
       stroke: colour('--quiet'),
       grid: { stroke: colour('--line'), width: 1 },
@@ -145,22 +148,22 @@ export class LagChart {
     };
     return {
       width: Math.max(200, this.#element.clientWidth),
-      height: HEIGHT,
+      height: CHART_HEIGHT_PX,
       padding: [8, 24, 0, 0],
       legend: { show: false },
       cursor: { y: false, points: { size: 7 }, drag: { x: false } },
       scales: SCALES,
       axes: [
-        { ...axis, size: 26, space: 90, values: clockLabels },
-        { ...axis, size: 62, splits: binarySplits, values: sizeLabels },
+        { ...axis, size: 26, space: 90, values: formatTimeLabels },
+        { ...axis, size: 62, splits: computeByteTicks, values: formatByteLabels },
       ],
       series: [
         {},
         ...this.#names.map((name, index) => ({
           label: name,
-          stroke: colour(`--series-${index % DASHES.length}`),
+          stroke: colour(`--series-${index % DASH_PATTERNS.length}`),
           width: 1.75,
-          dash: DASHES[index % DASHES.length],
+          dash: DASH_PATTERNS[index % DASH_PATTERNS.length],
           points: { show: false },
           spanGaps: false,
         })),
@@ -168,7 +171,7 @@ export class LagChart {
       hooks: {
         setCursor: [
           (/** @type {{ cursor: { idx: number | null } }} */ { cursor }) => {
-            this.#pointed = cursor.idx ?? null;
+            this.#hoveredIndex = cursor.idx ?? null;
           },
         ],
       },
@@ -176,16 +179,16 @@ export class LagChart {
   }
 }
 
-/** @typedef {(plot: unknown, least: number, most: number | null) => [number, number]} Range */
+/** @typedef {(plot: unknown, min: number, max: number | null) => [number, number]} Range */
 
 const SCALES = {
   x: {
     /** @type {Range} */
-    range: (_, first, last) => [Math.min(first, (last ?? 0) - SHOWN_LEAST_MS / 1000), last ?? 0],
+    range: (_, first, last) => [Math.min(first, (last ?? 0) - TIME_RANGE_MIN_MS / 1000), last ?? 0],
   },
   y: {
     /** @type {Range} */
-    range: (_, __, most) => [0, Math.max((most ?? 0) * 1.1, LEAST_BYTES)],
+    range: (_, __, max) => [0, Math.max((max ?? 0) * 1.1, LAG_AXIS_MIN_BYTES)],
   },
 };
 
@@ -193,24 +196,25 @@ const SCALES = {
  * @param {unknown} _
  * @param {readonly number[]} seconds
  */
-const clockLabels = (_, seconds) =>
-  seconds.map((each) => clock(new Date(each * 1000).toISOString()));
+const formatTimeLabels = (_, seconds) =>
+  seconds.map((each) => formatTime(new Date(each * 1000).toISOString()));
 
 /**
  * @param {unknown} _
  * @param {readonly number[]} bytes
  */
-const sizeLabels = (_, bytes) => bytes.map(size);
+const formatByteLabels = (_, bytes) => bytes.map(formatBytes);
 
 /** @param {number | null | undefined} bytes */
-const lagText = (bytes) => (bytes === null || bytes === undefined ? 'unknown' : size(bytes));
+const formatLag = (bytes) =>
+  bytes === null || bytes === undefined ? 'unknown' : formatBytes(bytes);
 
 /**
- * A canvas knows no variables, and no `light-dark()`: the colour as it is now.
+ * Resolves a CSS variable to a colour, because a canvas supports neither `var()` nor `light-dark()`.
  * @param {HTMLElement} element
  * @param {string} name
  */
-function probe(element, name) {
+function resolveCssColour(element, name) {
   const before = element.style.color;
   element.style.color = `var(${name})`;
   const { color } = getComputedStyle(element);
@@ -219,13 +223,13 @@ function probe(element, name) {
 }
 
 /**
- * Lines at powers of two, four of them at most.
+ * Divides the lag axis into at most four intervals whose size is a power of two.
  * @param {unknown} _
  * @param {number} __
  * @param {number} from
  * @param {number} to
  */
-function binarySplits(_, __, from, to) {
+function computeByteTicks(_, __, from, to) {
   const step = 2 ** Math.ceil(Math.log2((to - from) / 4));
   return Array.from({ length: Math.floor(to / step) + 1 }, (_each, index) => index * step);
 }

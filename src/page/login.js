@@ -1,21 +1,24 @@
-/** A link from `pgswarm page` has the token behind its #, which no server and no log ever sees. */
+/** Login links carry the token in the URL fragment, which keeps it out of access logs. */
 'use strict';
-function useLink() {
-  const given = /^#token=(\w+)$/.exec(location.hash);
-  if (given === null) {
-    void goInIfKnown();
+function logInFromLink() {
+  const match = /^#token=(\w+)$/.exec(location.hash);
+  if (match === null) {
+    void redirectIfLoggedIn();
     return;
   }
   history.replaceState(null, '', '/');
   const field = /** @type {HTMLInputElement} */ (document.getElementById('token'));
-  field.value = given[1] ?? '';
+  field.value = match[1] ?? '';
   field.form?.requestSubmit();
 }
-/** Who comes by a link on another site is not known until asked from here: the cookie is that strict. */
-async function goInIfKnown() {
+/**
+ * Browsers omit the SameSite=Strict session cookie when following a link from another site. A
+ * same-site request reveals whether the user is already logged in.
+ */
+async function redirectIfLoggedIn() {
   if (location.search !== '') return;
   const { ok } = await fetch('/', { method: 'HEAD' });
   if (ok) location.replace('/?known');
 }
-addEventListener('hashchange', useLink);
-useLink();
+addEventListener('hashchange', logInFromLink);
+logInFromLink();

@@ -1,31 +1,39 @@
 /**
- * To which points in time each archive leads, and the backups there are.
+ * Renders each server's recovery window, the backups and the backup schedules.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {import('../core/status').BackupStatus} BackupStatus
  * @typedef {import('../core/status').ServerStatus} ServerStatus
  */
-import { h, icon, time } from './dom.mjs';
-import { age, clock, count, day, size, span, ticks } from './format.mjs';
+import { h, renderIcon, renderTime } from './dom.mjs';
+import {
+  formatRelativeTime,
+  formatTime,
+  formatCount,
+  formatDate,
+  formatBytes,
+  formatDuration,
+  computeTimeTicks,
+} from './format.mjs';
 
-const BACKUPS_SHOWN = 6;
+const VISIBLE_BACKUPS_MAX = 6;
 
 /** @param {BackupStatus} backup */
-const confirmedOn = ({ on, unconfirmedOn = [] }) =>
+const listConfirmedServers = ({ on, unconfirmedOn = [] }) =>
   on.filter((name) => !unconfirmedOn.includes(name));
 
 /**
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
-export function recovery(cluster, nowMs) {
+export function renderRecovery(cluster, nowMs) {
   const { backups, servers } = cluster;
-  const moments = [
+  const timestamps = [
     ...backups.map(({ stoppedAt }) => Date.parse(stoppedAt)),
     ...servers
       .flatMap(({ archive }) => archive?.recoveryWindow?.points?.earliest.at ?? [])
       .map(Date.parse),
   ].filter((each) => !Number.isNaN(each));
-  const oldestMs = moments.length === 0 ? null : Math.min(...moments);
+  const oldestMs = timestamps.length === 0 ? null : Math.min(...timestamps);
   return h(
     'section',
     { class: 'panel', 'aria-labelledby': 'recovery-title' },
@@ -38,32 +46,32 @@ export function recovery(cluster, nowMs) {
         {},
         oldestMs === null
           ? servers.every(({ known }) => known)
-            ? 'nothing to restore from yet'
-            : 'no backup is known'
-          : `${count(backups.length, 'backup')}, ${span(nowMs - oldestMs)} back`,
+            ? 'no backups yet'
+            : 'no backups reported'
+          : `${formatCount(backups.length, 'backup')}, going back ${formatDuration(nowMs - oldestMs)}`,
       ),
     ),
-    underWay(cluster),
-    oldestMs !== null && windows(cluster, { fromMs: oldestMs, nowMs }),
-    backups.length > 0 && table(backups, nowMs),
+    renderRunningTasks(cluster),
+    oldestMs !== null && renderRecoveryWindows(cluster, { fromMs: oldestMs, nowMs }),
+    backups.length > 0 && renderBackupTable(backups, nowMs),
     cluster.offSiteSummary != null &&
-      h('p', { class: 'note' }, `Off site: ${cluster.offSiteSummary}`),
-    schedules(cluster, nowMs),
+      h('p', { class: 'note' }, `Off-site copy: ${cluster.offSiteSummary}`),
+    renderSchedules(cluster, nowMs),
   );
 }
 
 /** @param {ClusterDetail} cluster */
-const underWay = ({ backupUnderWay, rehearsalUnderWay }) =>
+const renderRunningTasks = ({ backupUnderWay, rehearsalUnderWay }) =>
   [backupUnderWay, rehearsalUnderWay].map(
-    (words) => words !== null && h('p', { class: 'under-way' }, icon('wait'), words),
+    (text) => text !== null && h('p', { class: 'under-way' }, renderIcon('wait'), text),
   );
 
 /**
  * @param {ClusterDetail} cluster
  * @param {{ readonly fromMs: number, readonly nowMs: number }} range
  */
-function windows({ servers, backups }, { fromMs, nowMs }) {
-  // A little room at both ends, so that no mark is cut.
+function renderRecoveryWindows({ servers, backups }, { fromMs, nowMs }) {
+  // Pad the start of the axis so that the oldest marker is not clipped.
   const startMs = fromMs - (nowMs - fromMs) * 0.03 - 1000;
   const at = (/** @type {number} */ ms) =>
     `${(Math.min(1, Math.max(0, (ms - startMs) / (nowMs - startMs))) * 100).toFixed(2)}%`;
@@ -78,9 +86,9 @@ function windows({ servers, backups }, { fromMs, nowMs }) {
         h(
           'div',
           { class: 'track' },
-          bar(server, at),
+          renderWindowBar(server, at),
           ...backups
-            .filter((backup) => confirmedOn(backup).includes(server.name))
+            .filter((backup) => listConfirmedServers(backup).includes(server.name))
             .map((backup) =>
               h('span', {
                 class: `mark ${backup.problem === null ? backup.method : 'wrong'}`,
@@ -89,21 +97,26 @@ function windows({ servers, backups }, { fromMs, nowMs }) {
               }),
             ),
         ),
-        trouble(server),
+        renderWindowProblem(server),
       ),
     ),
     h(
       'div',
       { class: 'axis', 'aria-hidden': 'true' },
-      ...ticks(startMs, nowMs).map(({ atMs, label }) => h('span', { '--at': at(atMs) }, label)),
+      ...computeTimeTicks(startMs, nowMs).map(({ atMs, label }) =>
+        h('span', { '--at': at(atMs) }, label),
+      ),
     ),
     h(
       'ul',
       { class: 'key' },
-      keyOf(h('span', { class: 'span', '--from': '0%', '--to': '100%' }), 'every point in time'),
-      keyOf(h('span', { class: 'mark base', '--at': '50%' }), 'base backup'),
+      renderLegendItem(
+        h('span', { class: 'span', '--from': '0%', '--to': '100%' }),
+        'recovery window',
+      ),
+      renderLegendItem(h('span', { class: 'mark base', '--at': '50%' }), 'base backup'),
       backups.some(({ method }) => method === 'dump') &&
-        keyOf(h('span', { class: 'mark dump', '--at': '50%' }), 'dump'),
+        renderLegendItem(h('span', { class: 'mark dump', '--at': '50%' }), 'dump'),
     ),
   );
 }
@@ -112,41 +125,41 @@ function windows({ servers, backups }, { fromMs, nowMs }) {
  * @param {Element} mark
  * @param {string} meaning
  */
-const keyOf = (mark, meaning) =>
+const renderLegendItem = (mark, meaning) =>
   h('li', {}, h('span', { class: 'track', 'aria-hidden': 'true' }, mark), meaning);
 
 /**
  * @param {ServerStatus} server
  * @param {(ms: number) => string} at
  */
-function bar({ name, archive }, at) {
+function renderWindowBar({ name, archive }, at) {
   const window = archive?.recoveryWindow ?? null;
   const earliest = window?.points?.earliest.at ?? null;
   if (window === null || earliest === null) return null;
-  const latest = latestOf(archive) ?? earliest;
-  const words = `${name} leads to every point from ${moment(earliest)} to ${moment(latest)}`;
+  const latest = findLatestRecoveryTime(archive) ?? earliest;
+  const text = `The recovery window of ${name} extends from ${formatDateTime(earliest)} to ${formatDateTime(latest)}`;
   return h('span', {
-    class: `span ${window.isDisturbed ? 'holed' : ''}`,
+    class: `span ${window.isDisturbed ? 'incomplete' : ''}`,
     role: 'img',
-    'aria-label': words,
-    title: words,
+    'aria-label': text,
+    title: text,
     '--from': at(Date.parse(earliest)),
     '--to': at(Date.parse(latest)),
   });
 }
 
 /**
- * Of the last segment nobody knows how far it leads: it leads to when it was archived at least.
+ * Falls back to the time when the last segment was archived if its end time is unknown.
  * @param {ServerStatus['archive']} archive
  */
-const latestOf = (archive) =>
+const findLatestRecoveryTime = (archive) =>
   archive?.recoveryWindow?.points?.latest.at ?? archive?.lastArchivedAt ?? null;
 
 /** @param {string} at ISO 8601 */
-const moment = (at) => `${day(at)} ${clock(at)}`;
+const formatDateTime = (at) => `${formatDate(at)} ${formatTime(at)}`;
 
 /** @param {ServerStatus} server */
-function trouble({ archive }) {
+function renderWindowProblem({ archive }) {
   const window = archive?.recoveryWindow ?? null;
   const because = window === null ? 'the recovery window is unknown' : window.because;
   return because !== null && h('p', { class: 'note' }, because);
@@ -156,9 +169,9 @@ function trouble({ archive }) {
  * @param {readonly BackupStatus[]} backups oldest first
  * @param {number} nowMs
  */
-function table(backups, nowMs) {
-  const shown = backups.slice(-BACKUPS_SHOWN).reverse();
-  const left = backups.length - shown.length;
+function renderBackupTable(backups, nowMs) {
+  const shown = backups.slice(-VISIBLE_BACKUPS_MAX).reverse();
+  const hiddenCount = backups.length - shown.length;
   return h(
     'div',
     { class: 'scroll', tabindex: '0', role: 'region', 'aria-label': 'Backups' },
@@ -171,15 +184,25 @@ function table(backups, nowMs) {
         h(
           'tr',
           {},
-          ...['backup', 'size', 'on', 'checked'].map((each) => h('th', { scope: 'col' }, each)),
+          ...['backup', 'size', 'stored on', 'verified'].map((each) =>
+            h('th', { scope: 'col' }, each),
+          ),
         ),
       ),
       h(
         'tbody',
         {},
-        ...shown.map((backup) => backupRow(backup, nowMs)),
-        left > 0 &&
-          h('tr', {}, h('td', { colspan: 4, class: 'note' }, `and ${count(left, 'older one')}`)),
+        ...shown.map((backup) => renderBackupRow(backup, nowMs)),
+        hiddenCount > 0 &&
+          h(
+            'tr',
+            {},
+            h(
+              'td',
+              { colspan: 4, class: 'note' },
+              `and ${formatCount(hiddenCount, 'older backup')}`,
+            ),
+          ),
       ),
     ),
   );
@@ -189,19 +212,19 @@ function table(backups, nowMs) {
  * @param {BackupStatus} backup
  * @param {number} nowMs
  */
-function backupRow(backup, nowMs) {
+function renderBackupRow(backup, nowMs) {
   const { id, method, parent, stoppedAt, bytes, verifiedAt, problem } = backup;
-  const confirmed = confirmedOn(backup);
+  const confirmed = listConfirmedServers(backup);
   return h(
     'tr',
     { 'data-key': id },
     h(
       'th',
       { scope: 'row' },
-      time(stoppedAt, age(stoppedAt, nowMs)),
+      renderTime(stoppedAt, formatRelativeTime(stoppedAt, nowMs)),
       h('small', {}, method === 'base' ? (parent === null ? 'base' : 'incremental') : method),
     ),
-    h('td', {}, size(bytes)),
+    h('td', {}, formatBytes(bytes)),
     h(
       'td',
       {},
@@ -213,12 +236,17 @@ function backupRow(backup, nowMs) {
       'td',
       { class: problem === null ? '' : 'no' },
       problem !== null
-        ? h('span', {}, icon('bad'), problem)
+        ? h('span', {}, renderIcon('bad'), problem)
         : confirmed.length === 0
           ? 'unknown'
           : verifiedAt === null
             ? 'not yet'
-            : h('span', { class: 'yes' }, icon('good'), time(verifiedAt, age(verifiedAt, nowMs))),
+            : h(
+                'span',
+                { class: 'yes' },
+                renderIcon('good'),
+                renderTime(verifiedAt, formatRelativeTime(verifiedAt, nowMs)),
+              ),
     ),
   );
 }
@@ -227,7 +255,7 @@ function backupRow(backup, nowMs) {
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
-function schedules({ schedules: all, lastDrill }, nowMs) {
+function renderSchedules({ schedules: all, lastDrill }, nowMs) {
   const rows = all.map(({ name, schedule, suspended, nextDueAt }) =>
     h(
       'li',
@@ -242,7 +270,7 @@ function schedules({ schedules: all, lastDrill }, nowMs) {
             'span',
             {},
             Date.parse(nextDueAt) < nowMs ? 'due ' : 'next ',
-            time(nextDueAt, age(nextDueAt, nowMs)),
+            renderTime(nextDueAt, formatRelativeTime(nextDueAt, nowMs)),
           ),
     ),
   );
@@ -252,9 +280,9 @@ function schedules({ schedules: all, lastDrill }, nowMs) {
       h(
         'li',
         { 'data-key': 'the last drill', class: problem === null ? '' : 'no' },
-        h('strong', {}, isRemote ? 'restore test from off site' : 'restore test'),
-        problem === null ? ' brought the data back ' : ' did not bring the data back ',
-        time(at, age(at, nowMs)),
+        h('strong', {}, isRemote ? 'off-site restore drill' : 'restore drill'),
+        problem === null ? ' succeeded ' : ' failed ',
+        renderTime(at, formatRelativeTime(at, nowMs)),
       ),
     );
   }

@@ -1,41 +1,44 @@
 /**
- * What the operator says, as it says it. The browser connects again by itself; what it does not
- * notice is a connection that is silent, and what it gives up is one that was refused.
+ * Receives live updates from the operator. EventSource reconnects after most failures, but it does
+ * not detect a stalled connection or retry a rejected request, so this module handles both.
  * @typedef {import('../core/overview').Overview} Overview
  * @typedef {import('../core/overview').OverviewChange} OverviewChange
  *
  * @typedef {object} Listener
- * @property {(overview: Overview) => void} changed
- * @property {(trouble: string | null, lastAtMs: number | null) => void} connected
+ * @property {(overview: Overview) => void} onUpdate
+ * @property {(problem: string | null, lastAtMs: number | null) => void} onConnectionChange
  */
 
-/** The operator speaks several times a second; one that does not lead waits 4 s for the one that does. */
-const SILENCE_MS = 7_000;
-const AGAIN_MS = 1_000;
+/**
+ * Updates normally arrive several times per second, but an operator may wait up to 4 s for a
+ * response from the leading operator.
+ */
+const IDLE_TIMEOUT_MS = 7_000;
+const RECONNECT_DELAY_MS = 1_000;
 
 /**
- * Applies what has changed to what was known before. Pure.
+ * Returns the overview that results from applying an incremental update.
  * @param {Overview | null} before
  * @param {OverviewChange} change
  * @returns {Overview}
  */
 export function applyChange(before, { at, clusters, cluster, parts }) {
-  const known = cluster === undefined ? (before?.cluster ?? null) : cluster;
+  const current = cluster === undefined ? (before?.cluster ?? null) : cluster;
   return {
     at,
     clusters: clusters ?? before?.clusters ?? [],
-    cluster: known === null || parts === undefined ? known : { ...known, ...parts },
+    cluster: current === null || parts === undefined ? current : { ...current, ...parts },
   };
 }
 
 /**
- * Listens until the function that it returns is called.
- * @param {string} cluster empty: the only one
+ * Subscribes to updates and returns a function that unsubscribes.
+ * @param {string} cluster An empty string selects the cluster if there is exactly one.
  * @param {Listener} listener
  */
-export function listen(cluster, { changed, connected }) {
+export function subscribeToOverview(cluster, { onUpdate, onConnectionChange }) {
   /** @type {Overview | null} */
-  let known = null;
+  let current = null;
   /** @type {number | null} */
   let lastAtMs = null;
   /** @type {EventSource} */
@@ -43,43 +46,43 @@ export function listen(cluster, { changed, connected }) {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
   /** @param {number} ms */
-  const againIn = (ms) => {
+  const scheduleReconnect = (ms) => {
     clearTimeout(timer);
     timer = setTimeout(() => {
       source.close();
       open();
     }, ms);
   };
-  const lost = () => {
-    connected('No connection to the operator', lastAtMs);
+  const handleDisconnect = () => {
+    onConnectionChange('Could not connect to the operator', lastAtMs);
     if (source.readyState !== EventSource.CLOSED) return;
-    void leaveIfLoggedOut();
-    againIn(AGAIN_MS);
+    void reloadIfLoggedOut();
+    scheduleReconnect(RECONNECT_DELAY_MS);
   };
   const open = () => {
     source = new EventSource(`/events?cluster=${encodeURIComponent(cluster)}`);
-    // The first message of a connection is everything.
-    known = null;
-    againIn(SILENCE_MS + AGAIN_MS);
-    source.onerror = lost;
+    // The first message on each connection contains the complete overview.
+    current = null;
+    scheduleReconnect(IDLE_TIMEOUT_MS + RECONNECT_DELAY_MS);
+    source.onerror = handleDisconnect;
     source.onmessage = ({ data }) => {
       lastAtMs = Date.now();
-      silenceIsNoticed();
-      known = applyChange(known, JSON.parse(data));
-      connected(null, lastAtMs);
-      changed(known);
+      resetIdleTimer();
+      current = applyChange(current, JSON.parse(data));
+      onConnectionChange(null, lastAtMs);
+      onUpdate(current);
     };
     source.addEventListener('trouble', ({ data }) => {
-      silenceIsNoticed();
-      connected(JSON.parse(data).message, lastAtMs);
+      resetIdleTimer();
+      onConnectionChange(JSON.parse(data).message, lastAtMs);
     });
   };
-  const silenceIsNoticed = () => {
+  const resetIdleTimer = () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
       source.close();
-      lost();
-    }, SILENCE_MS);
+      handleDisconnect();
+    }, IDLE_TIMEOUT_MS);
   };
   open();
   return () => {
@@ -88,8 +91,8 @@ export function listen(cluster, { changed, connected }) {
   };
 }
 
-/** A session that is over ends at the page that says how to begin another one. */
-async function leaveIfLoggedOut() {
-  const answer = await fetch('/', { method: 'HEAD' }).catch(() => null);
-  if (answer?.status === 401) location.reload();
+/** Reloads the page to show the login form if the session has expired. */
+async function reloadIfLoggedOut() {
+  const response = await fetch('/', { method: 'HEAD' }).catch(() => null);
+  if (response?.status === 401) location.reload();
 }

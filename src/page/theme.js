@@ -1,6 +1,6 @@
-/** Before anything is drawn: the theme that was chosen here; without one, the system's. */
+/** Applies the saved theme before the first paint. The default is the system theme. */
 'use strict';
 {
-  const chosen = localStorage.getItem('theme');
-  if (chosen !== null) document.documentElement.dataset['theme'] = chosen;
+  const savedTheme = localStorage.getItem('theme');
+  if (savedTheme !== null) document.documentElement.dataset['theme'] = savedTheme;
 }

@@ -1,73 +1,81 @@
 /**
- * The servers on their nodes, the primary first, and how each standby follows it.
+ * Renders the primary, the standbys and the replication links between them.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {import('../core/status').ServerStatus} ServerStatus
  * @typedef {import('../core/status').Lease} Lease
  * @typedef {import('../core/disk-space').VolumeSpace} VolumeSpace
  * @typedef {import('./dom.mjs').Child} Child
  */
-import { h, icon, time } from './dom.mjs';
-import { age, size, span } from './format.mjs';
+import { renderConnectPanel } from './connect.mjs';
+import { h, renderIcon, renderTime } from './dom.mjs';
+import { formatRelativeTime, formatBytes, formatDuration } from './format.mjs';
 
 /**
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
-export function topology(cluster, nowMs) {
+export function renderTopology(cluster, nowMs) {
   const { servers, primary, lease } = cluster;
   const first = servers.find(({ name }) => name === primary);
-  const others = servers.filter((each) => each !== first);
+  const standbys = servers.filter((each) => each !== first);
   return h(
     'section',
-    { class: 'topology', 'aria-label': 'Servers and replication' },
+    {
+      class: 'topology',
+      'aria-label': 'Servers and replication',
+      'data-standbys': standbys.length,
+    },
     h(
       'ul',
-      { class: 'servers', '--rows': Math.max(1, others.length) },
+      { class: 'servers' },
       h(
         'li',
         { class: 'place first', 'data-key': first?.name ?? '' },
-        first === undefined ? nobody() : server(first, { isPrimary: true, lease, nowMs }),
+        first === undefined
+          ? renderMissingPrimary()
+          : renderServer(first, { isPrimary: true, lease, nowMs }),
       ),
-      ...others.map((each, row) =>
+      ...standbys.map((each, row) =>
         h(
           'li',
           { class: 'place', 'data-key': each.name, '--row': row + 1 },
-          link(each, cluster),
-          server(each, { isPrimary: false, lease: null, nowMs }),
+          renderReplicationLink(each, cluster),
+          renderServer(each, { isPrimary: false, lease: null, nowMs }),
         ),
       ),
     ),
+    renderConnectPanel(cluster),
   );
 }
 
-const nobody = () =>
-  h('div', { class: 'node vacant' }, icon('none'), h('p', {}, 'No server is primary.'));
+const renderMissingPrimary = () =>
+  h('div', { class: 'node vacant' }, renderIcon('none'), h('p', {}, 'The cluster has no primary.'));
 
 /** @param {Pick<ServerStatus, 'state' | 'streaming' | 'late'>} server */
-export const isFollowing = ({ state, streaming, late }) =>
+export const isReplicating = ({ state, streaming, late }) =>
   streaming || (late && /^(streaming|from the archive)/.test(state));
 
 /**
- * The arrow from the primary, with how far behind it ends.
+ * Renders the arrow to a standby, labelled with its lag and replication mode.
  * @param {ServerStatus} server
  * @param {ClusterDetail} cluster
  */
-function link(server, { synchronousStandbys, primary }) {
-  const streams = isFollowing(server);
-  const words = streams
+function renderReplicationLink(server, { synchronousStandbys, primary }) {
+  const streams = isReplicating(server);
+  const text = streams
     ? server.lagBytes === null
       ? 'lag unknown'
-      : `${size(server.lagBytes)} behind${server.late ? ' on purpose' : ''}`
+      : `${formatBytes(server.lagBytes)} behind${server.late ? ' (delayed standby)' : ''}`
     : 'not connected';
-  const isWaitedFor = synchronousStandbys.includes(server.name);
-  const through = server.follows?.server ?? primary;
-  const kind = through === primary ? 'asynchronous' : `through ${through}`;
+  const isSynchronous = synchronousStandbys.includes(server.name);
+  const upstream = server.follows?.server ?? primary;
+  const kind = upstream === primary ? 'asynchronous' : `via ${upstream}`;
   return h(
     'p',
     { class: `link ${streams ? 'flows' : 'broken'}` },
-    h('span', { class: 'lag' }, !streams && icon('bad'), words),
+    h('span', { class: 'lag' }, !streams && renderIcon('bad'), text),
     h('span', { class: 'arrow', 'aria-hidden': 'true' }),
-    h('span', { class: 'kind' }, isWaitedFor ? 'synchronous' : streams && kind),
+    h('span', { class: 'kind' }, isSynchronous ? 'synchronous' : streams && kind),
   );
 }
 
@@ -75,7 +83,7 @@ function link(server, { synchronousStandbys, primary }) {
  * @param {ServerStatus} server
  * @param {{ readonly isPrimary: boolean, readonly lease: Lease | null, readonly nowMs: number }} context
  */
-function server(server, { isPrimary, lease, nowMs }) {
+function renderServer(server, { isPrimary, lease, nowMs }) {
   const { name, node, known, address, receivedLsn, timeline } = server;
   return h(
     'article',
@@ -84,22 +92,22 @@ function server(server, { isPrimary, lease, nowMs }) {
       'aria-label': `server ${name}`,
     },
     h('p', { class: 'place-name' }, h('span', {}, 'node'), ' ', node ?? 'unknown'),
-    title(server, isPrimary),
+    renderServerHeader(server, isPrimary),
     h(
       'dl',
       {},
-      row('address', h('code', {}, address ?? 'unknown')),
-      row(
+      renderRow('address', h('code', {}, address ?? 'unknown')),
+      renderRow(
         'WAL',
         h('code', {}, receivedLsn ?? 'unknown'),
         timeline !== null && ` on timeline ${timeline}`,
       ),
-      room('data', server.dataVolume),
-      archive(server, nowMs),
-      replication(server),
-      !isPrimary && row('promotable', eligible(server)),
+      renderDiskSpace('data', server.dataVolume),
+      renderArchiveStatus(server, nowMs),
+      renderReplicationDelay(server),
+      !isPrimary && renderRow('promotable', renderEligibility(server)),
     ),
-    isPrimary && lease !== null && leaseBar(lease),
+    isPrimary && lease !== null && renderLease(lease),
   );
 }
 
@@ -107,17 +115,17 @@ function server(server, { isPrimary, lease, nowMs }) {
  * @param {ServerStatus} server
  * @param {boolean} isPrimary
  */
-function title(server, isPrimary) {
+function renderServerHeader(server, isPrimary) {
   const { name, role, state } = server;
-  const isFine = state === 'running' || isFollowing(server);
-  const tone = isFine ? 'good' : state === 'unknown' ? 'bad' : 'warn';
+  const isHealthy = state === 'running' || isReplicating(server);
+  const tone = isHealthy ? 'good' : state === 'unknown' ? 'bad' : 'warn';
   return h(
     'header',
     {},
-    icon(isPrimary ? 'primary' : 'standby'),
+    renderIcon(isPrimary ? 'primary' : 'standby'),
     h('h3', {}, name),
     h('span', { class: 'role' }, isPrimary ? 'primary' : (role ?? 'no role')),
-    h('span', { class: `state ${tone}` }, icon(tone), state),
+    h('span', { class: `state ${tone}` }, renderIcon(tone), state),
   );
 }
 
@@ -125,47 +133,52 @@ function title(server, isPrimary) {
  * @param {string} name
  * @param {...Child} value
  */
-const row = (name, ...value) => h('div', {}, h('dt', {}, name), h('dd', {}, ...value));
+const renderRow = (name, ...value) => h('div', {}, h('dt', {}, name), h('dd', {}, ...value));
 
 /**
- * How long recent WAL took to get there, or why nothing is replayed.
+ * Shows the standby's write, flush and replay lag, or the reason why replay is blocked.
  * @param {ServerStatus} server
  */
-function replication({ replication: seen, replayHeldBy }) {
+function renderReplicationDelay({ replication: status, replayHeldBy }) {
   if (replayHeldBy !== undefined) {
-    return row('replay', h('span', { class: 'no' }, icon('bad'), `stands still: ${replayHeldBy}`));
+    return renderRow(
+      'replay',
+      h('span', { class: 'no' }, renderIcon('bad'), `blocked: ${replayHeldBy}`),
+    );
   }
-  const { written, flushed, replayed } = seen?.positions ?? {};
-  const words = Object.entries({ written, flushed, replayed }).flatMap(([name, position]) =>
+  const { written, flushed, replayed } = status?.positions ?? {};
+  const text = Object.entries({ written, flushed, replayed }).flatMap(([name, position]) =>
     position?.delayMs == null ? [] : [`${name} ${position.delayMs.toFixed(1)} ms`],
   );
-  return words.length === 0 ? null : row('delay', words.join(', '));
+  return text.length === 0 ? null : renderRow('delay', text.join(', '));
 }
 
 /** @param {ServerStatus} server */
-const eligible = ({ eligible: is, because }) =>
-  h('span', { class: is ? 'yes' : 'no' }, is ? 'yes' : `no: ${because}`);
+const renderEligibility = ({ eligible, because }) =>
+  h('span', { class: eligible ? 'yes' : 'no' }, eligible ? 'yes' : `no: ${because}`);
 
 /** @type {Readonly<Record<VolumeSpace['stage'], string>>} */
-const STAGES = { ample: 'good', tight: 'warn', short: 'bad', full: 'bad' };
+const STAGE_TONES = { ample: 'good', tight: 'warn', short: 'bad', full: 'bad' };
+const STAGE_LABELS = { ample: '', tight: ' (low)', short: ' (critically low)', full: ' (full)' };
 
 /**
  * @param {string} name
  * @param {VolumeSpace | null} volume
  */
-function room(name, volume) {
+function renderDiskSpace(name, volume) {
   if (volume === null) return null;
   const { sizeBytes, freeBytes, fullInMs, stage } = volume;
   const used = sizeBytes === 0 ? 0 : 1 - freeBytes / sizeBytes;
-  const soon = stage !== 'ample' && fullInMs !== null ? `, full in ${span(fullInMs)}` : '';
-  return row(
+  const forecast =
+    stage !== 'ample' && fullInMs !== null ? `, full in ${formatDuration(fullInMs)}` : '';
+  return renderRow(
     name,
     h('span', {
-      class: `meter ${STAGES[stage]}`,
+      class: `meter ${STAGE_TONES[stage]}`,
       'aria-hidden': 'true',
       '--part': used.toFixed(3),
     }),
-    `${size(freeBytes)} of ${size(sizeBytes)} free${stage === 'ample' ? '' : `, ${stage}`}${soon}`,
+    `${formatBytes(freeBytes)} of ${formatBytes(sizeBytes)} free${STAGE_LABELS[stage]}${forecast}`,
   );
 }
 
@@ -173,44 +186,58 @@ function room(name, volume) {
  * @param {ServerStatus} server
  * @param {number} nowMs
  */
-function archive({ archive: seen }, nowMs) {
-  if (seen === null) return null;
-  const { failedSince, pausedLeftMs, lastArchivedAt, waiting, room: volume } = seen;
-  const free = volume === null ? '' : `, ${size(volume.freeBytes)} free`;
+function renderArchiveStatus({ archive: status }, nowMs) {
+  if (status === null) return null;
+  const { failedSince, pausedLeftMs, lastArchivedAt, waiting, room: volume } = status;
+  const free = volume === null ? '' : `, ${formatBytes(volume.freeBytes)} free`;
   const state =
     failedSince !== null
       ? h(
           'span',
           { class: 'no' },
-          icon('bad'),
-          'failing since ',
-          time(failedSince, age(failedSince, nowMs)),
+          renderIcon('bad'),
+          'started failing ',
+          renderTime(failedSince, formatRelativeTime(failedSince, nowMs)),
         )
       : pausedLeftMs !== null
-        ? `paused for ${span(pausedLeftMs)}`
+        ? `paused for ${formatDuration(pausedLeftMs)}`
         : lastArchivedAt === null
           ? 'nothing archived yet'
-          : h('span', {}, 'last WAL ', time(lastArchivedAt, age(lastArchivedAt, nowMs)));
-  return row('archive', state, lagText(seen.behindMs), waiting > 0 && `, ${waiting} waiting`, free);
+          : h(
+              'span',
+              {},
+              'last WAL ',
+              renderTime(lastArchivedAt, formatRelativeTime(lastArchivedAt, nowMs)),
+            );
+  return renderRow(
+    'archive',
+    state,
+    renderArchiveLag(status.behindMs),
+    waiting > 0 && `, ${waiting} pending`,
+    free,
+  );
 }
 
 /** The lag is measured about once a second, so smaller values are noise. */
-const LAG_SHOWN_MS = 5000;
+const ARCHIVE_LAG_THRESHOLD_MS = 5000;
 
 /** @param {number | null} behindMs */
-function lagText(behindMs) {
+function renderArchiveLag(behindMs) {
   if (behindMs === null) return ', lag unknown';
-  return behindMs > LAG_SHOWN_MS && h('span', { class: 'no' }, `, ${span(behindMs)} behind`);
+  return (
+    behindMs > ARCHIVE_LAG_THRESHOLD_MS &&
+    h('span', { class: 'no' }, `, ${formatDuration(behindMs)} behind`)
+  );
 }
 
 /**
- * Runs down between two renewals.
+ * Renders the remaining lease time as a bar that shrinks until the next renewal.
  * @param {Lease} lease
  */
-function leaseBar({ ttlMs, leftMs }) {
+function renderLease({ ttlMs, leftMs }) {
   const left = leftMs ?? 0;
-  const words =
-    leftMs === null ? 'none granted' : `${(left / 1000).toFixed(1)} s of ${ttlMs / 1000} s`;
+  const text =
+    leftMs === null ? 'not granted' : `${(left / 1000).toFixed(1)} s of ${ttlMs / 1000} s`;
   return h(
     'p',
     { class: `lease ${left < ttlMs / 3 ? 'short' : ''}` },
@@ -220,6 +247,6 @@ function leaseBar({ ttlMs, leftMs }) {
       'aria-hidden': 'true',
       '--part': Math.min(1, left / ttlMs).toFixed(3),
     }),
-    h('span', { class: 'left' }, words),
+    h('span', { class: 'left' }, text),
   );
 }

@@ -1,4 +1,4 @@
-/** The page in a real browser: served by the real server, told by whatever the test says. */
+/** Serves the page to a real browser, using the real web server and data supplied by the test. */
 import { existsSync } from 'node:fs';
 import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -13,19 +13,19 @@ export const TOKEN = '5e0cfe0b5b1f4d6a9c3e7a8f00c0ffee';
 
 const CHROMIUM = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
 
-/** null: there is none on this machine. */
+/** Returns null if Chromium is not installed. */
 export const findChromium = (): string | null => CHROMIUM.find((each) => existsSync(each)) ?? null;
 
-/** As root in a container there is no sandbox; nothing but our own page is opened. */
+/** The sandbox is unavailable to root in a container. The tests open only pgswarm's own page. */
 export const openBrowser = (executablePath: string): Promise<Browser> =>
   puppeteer.launch({ executablePath, args: ['--no-sandbox', '--disable-gpu'] });
 
 export interface ServedPage {
   readonly server: Server;
   readonly port: number;
-  /** With a slash at the end. */
+  /** The URL ends with a slash. */
   readonly url: string;
-  /** What the operator says when it is asked; null: no operator leads. */
+  /** Supplies the operator's response. Return null to simulate having no leading operator. */
   say: (cluster: string) => Overview | null;
 }
 
@@ -38,7 +38,7 @@ export async function servePage(
 ): Promise<ServedPage> {
   const ask = ({ path }: Question) => {
     const overview = page.say(decodeURIComponent(path.split('/').at(-1) ?? ''));
-    const silence = refusalOf(503, 'NoLeader', 'No operator leads at the moment.');
+    const silence = refusalOf(503, 'NoLeader', 'No leading operator is available.');
     return Promise.resolve(overview === null ? silence : answerOf(overview));
   };
   const server = createPageServer({

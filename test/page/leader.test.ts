@@ -10,7 +10,7 @@ import { empty } from '../support/world';
 const key = Buffer.alloc(32, 7);
 const log = createLogger({ silent: true });
 
-describe('what the web page asks', () => {
+describe('overview requests from the web page', () => {
   let operator: OperatorHere;
   let leader: Ask;
   let follower: Ask;
@@ -36,7 +36,7 @@ describe('what the web page asks', () => {
     return JSON.parse(body) as Overview;
   }
 
-  it('is answered by the leader, and by one that does not lead in the same words', async () => {
+  it('get the same response from the leading operator and from a follower', async () => {
     await eventually(async () => {
       const { cluster } = await overview(leader, '');
       expect(cluster?.decision.rule).to.equal('await-servers');
@@ -50,13 +50,13 @@ describe('what the web page asks', () => {
     expect(own.cluster?.events.map(({ rule }) => rule)).to.include('declare');
   });
 
-  it('names no cluster in full where there is none of that name', async () => {
+  it('return no details for an unknown cluster', async () => {
     const { clusters, cluster } = await overview(follower, 'nobody');
     expect(clusters.map(({ name }) => name)).to.deep.equal(['orders']);
     expect(cluster).to.equal(null);
   });
 
-  it('is answered with a sentence while nobody leads', async () => {
+  it('fail with an explanation if there is no leading operator', async () => {
     const nobody = askLeader({
       routes: [],
       notLeader: () => ({ notLeader: true, leader: null }),
@@ -65,6 +65,8 @@ describe('what the web page asks', () => {
     });
     const { status, body } = await nobody({ method: 'GET', path: '/v1/overview/', body: null });
     expect(status).to.equal(503);
-    expect((JSON.parse(body) as { message: string }).message).to.include('No operator leads');
+    expect((JSON.parse(body) as { message: string }).message).to.include(
+      'There is currently no leading operator',
+    );
   });
 });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { type Browser, type Page } from 'puppeteer-core';
 import { detailOf, summaryOf, type ClusterDetail, type Overview } from '../../src/core/overview';
 import { viewOf, type Situation } from '../../src/core/situation';
+import { errorAt, formatFindings } from '../../src/core/spec/findings';
 import { statusOf } from '../../src/core/status';
 import { empty, running, settle, withSpec } from '../support/world';
 import {
@@ -18,8 +19,8 @@ const BYTES_MAX = 150_000;
 const FIRST_PAINT_MAX_MS = 300;
 const UPDATE_MAX_MS = 1_000;
 
-/** What is shown of every moment in which something is decided, until nothing moves any more. */
-function lifeOf(situation: Situation): readonly ClusterDetail[] {
+/** Runs the model until it settles, and returns the cluster details at each decision. */
+function simulateDetails(situation: Situation): readonly ClusterDetail[] {
   const seen: ClusterDetail[] = [];
   settle(situation, (now, decision) => {
     if (now.state === null) return;
@@ -38,21 +39,21 @@ describe('the web page in a browser', function () {
   let browser: Browser;
   let served: ServedPage;
   let page: Page;
-  /** What the browser complains of: exceptions, and whatever the policy has refused. */
-  let complaints: string[];
+  /** Uncaught exceptions and console errors, including content security policy violations. */
+  let browserErrors: string[];
   let requests: string[];
 
   before(async function () {
     const chromium = findChromium();
     if (chromium === null) {
-      console.log('    skipped: there is no Chromium; apt-get install chromium');
+      console.log('    skipped: Chromium is not installed (apt-get install chromium)');
       this.skip();
     }
     browser = await openBrowser(chromium);
   });
 
   after(async () => {
-    // Nothing was opened where there is no browser.
+    // The browser is undefined if the suite was skipped.
     await (browser as Browser | undefined)?.close();
   });
 
@@ -60,11 +61,11 @@ describe('the web page in a browser', function () {
     served = await servePage(steady);
     const context = await browser.createBrowserContext();
     page = await context.newPage();
-    complaints = [];
+    browserErrors = [];
     requests = [];
-    page.on('pageerror', (error) => complaints.push(String(error)));
+    page.on('pageerror', (error) => browserErrors.push(String(error)));
     page.on('console', (message) => {
-      if (message.type() === 'error') complaints.push(message.text());
+      if (message.type() === 'error') browserErrors.push(message.text());
     });
     page.on('request', (request) => requests.push(request.url()));
   });
@@ -74,15 +75,15 @@ describe('the web page in a browser', function () {
     stopServing(served);
   });
 
-  /** By the link that `pgswarm page` prints. */
+  /** Logs in with the link that `pgswarm page` prints. */
   async function open(): Promise<void> {
     await page.goto(`${served.url}#token=${TOKEN}`);
     await page.waitForSelector('#connection.live');
     await page.waitForSelector('#content > :not(.waiting)');
-    complaints = [];
+    browserErrors = [];
   }
 
-  /** In the page; as text, because the types here know no document. */
+  /** Evaluates code in the page. It is a string because the tests compile without DOM types. */
   const inPage = async (expression: string): Promise<unknown> => await page.evaluate(expression);
   const quoted = (value: string): string => JSON.stringify(value);
 
@@ -104,8 +105,8 @@ describe('the web page in a browser', function () {
   it('shows a cluster: phase, servers, lag, conditions, backups, events', async () => {
     await open();
     expect(await text('h1')).to.match(/^orders\s+Ready$/);
-    expect(await text('.answer')).to.equal('Clients can write: pg1 on n1 is the primary');
-    expect(await text('.decision')).to.include('everything is as the spec wants it');
+    expect(await text('.answer')).to.equal('Accepting writes: the primary is pg1 on n1');
+    expect(await text('.decision')).to.include('the cluster matches its spec');
     expect(await text('.node.primary')).to.match(
       /n1.*pg1.*primary.*running.*lease.*4\.2 s of 5 s/s,
     );
@@ -114,66 +115,121 @@ describe('the web page in a browser', function () {
     expect(standbys[1]).to.match(/40 kB behind.*synchronous.*n3.*pg3.*standby.*streaming/s);
     expect(await text('.legend')).to.include('pg3 40 kB');
     expect(await count('.u-wrap canvas')).to.equal(1);
-    expect(await count('.conditions.fine li')).to.be.above(9);
+    expect(await count('.conditions.healthy li')).to.be.above(9);
     expect(await count('.window .span')).to.equal(3);
     expect(await count('tbody tr')).to.equal(6);
-    expect(await text('.facts')).to.include('switchover pg2 → pg1, 136 ms without writes, 9 h ago');
-    expect(await text('.events')).to.include('pg1 is primary now, pg2 was before');
-    expect(complaints).to.deep.equal([]);
+    expect(await text('.facts')).to.include('switchover pg2 → pg1, 136 ms write downtime, 9 h ago');
+    expect(await text('.events')).to.include('pg1 is now the primary (previously pg2)');
+    expect(browserErrors).to.deep.equal([]);
   });
 
   it('shows a change within a second', async () => {
     await open();
     const times: number[] = [];
     for (const seconds of [3, 2, 1]) {
-      const because = `the lease of pg1 is over in ${seconds} s`;
+      const because = `the lease of pg1 expires in ${seconds} s`;
       const beganMs = performance.now();
       served.say = () =>
         changed({
           phase: 'Failover',
           decision: { rule: 'failover-wait', because },
-          steps: ['write that pg2 is the primary'],
+          steps: ['record pg2 as the primary'],
         });
       await shows(because);
       times.push(performance.now() - beganMs);
     }
     console.log(`      shown after: ${times.map((ms) => Math.round(ms)).join(', ')} ms`);
     expect(await text('h1')).to.include('Failover');
-    expect(await text('.steps')).to.include('write that pg2 is the primary');
+    expect(await text('.steps')).to.include('record pg2 as the primary');
     expect(await page.title()).to.equal('orders · Failover · pgswarm');
     expect(Math.min(...times)).to.be.below(UPDATE_MAX_MS);
   });
 
   it('warns that no backup exists, and shows unconfigured features in grey', async () => {
     await open();
-    served.say = () => changed(lifeOf(running())[0]);
+    served.say = () => changed(simulateDetails(running())[0]);
     await page.waitForSelector('.warning');
     expect(await text('.warning')).to.include('No backup exists');
     expect(await text('.inactive[data-key=BackupRecent]')).to.include('no backup schedule');
     expect(await count('.inactive .icon-good')).to.equal(0);
   });
 
-  it('says what is wrong, and why', async () => {
+  it('shows a failed condition with its headline, cause and runbook', async () => {
     await open();
     const since = new Date(Date.now() - 3_600_000).toISOString();
     const [first, ...others] = detail(Date.now()).conditions;
-    const trouble = { status: 'False', reason: 'ArchiveFails', message: 'the disk is full', since };
+    const problem = { status: 'False', reason: 'ArchiveFails', message: 'the disk is full', since };
     served.say = () =>
-      changed({ conditions: [{ ...first!, ...trouble, status: 'False' }, ...others] });
-    await page.waitForSelector('.trouble');
-    expect(await text('.trouble')).to.match(
-      /^not Ready.*ArchiveFails.*since 1 h.*what to do.*the disk is full$/,
+      changed({ conditions: [{ ...first!, ...problem, status: 'False' }, ...others] });
+    await page.waitForSelector('.problem');
+    expect(await text('.problem')).to.match(
+      /^Primary is not accepting writes.*ArchiveFails.*for 1 h.*Runbook.*the disk is full$/,
     );
-    expect(await text('.answer')).to.equal('Clients cannot write');
-    expect(await text('body')).to.not.include('Nothing to do');
+    expect(await text('.answer')).to.equal('Not accepting writes');
+    expect(await text('body')).to.not.include('Idle:');
     expect(await page.title()).to.match(/^\(1\) orders/);
-    const runbook = (await inPage("document.querySelector('.trouble a').href")) as string;
+    const runbook = (await inPage("document.querySelector('.problem a').href")) as string;
     await page.goto(runbook);
     expect(await text('body')).to.match(/^# The cluster is not accepting writes/);
   });
 
-  it('shows a cluster from its first moment to the end of a switchover', async () => {
-    const seen = [...lifeOf(empty()), ...lifeOf(withSpec(running(), { primary: 'pg2' }))];
+  it('shows the endpoint addresses, or the server addresses if there is no endpoint', async () => {
+    await open();
+    expect(await texts('.addresses li')).to.deep.equal([
+      '10.9.0.11:6432',
+      '10.9.0.12:6432',
+      '10.9.0.13:6432',
+    ]);
+    served.say = () => changed({ endpoints: [] });
+    await shows('target_session_attrs=read-write');
+    expect(await texts('.addresses li')).to.deep.equal([
+      '10.9.0.11:5432',
+      '10.9.0.12:5432',
+      '10.9.0.13:5432',
+    ]);
+  });
+
+  it('collapses healthy conditions, and keeps them expanded once opened', async () => {
+    await open();
+    expect(await inPage('document.body.innerText')).not.to.include('WAL archived');
+    await page.click('#conditions summary');
+    served.say = () => changed(simulateDetails(running())[0]);
+    await page.waitForSelector('.warning');
+    expect(await inPage('document.body.innerText')).to.include('WAL archived');
+  });
+
+  it('shows each validation error on its own line', async () => {
+    const errors = formatFindings([
+      errorAt('a', 'unknown field', 'remove it'),
+      errorAt('b', 'missing field', 'add it'),
+    ]);
+    const message = `orders.yaml: ${errors}`;
+    served.say = () =>
+      changed({
+        conditions: [{ type: 'SpecValid', status: 'False', reason: 'SpecRefused', message }],
+      });
+    await open();
+    expect(await inPage("document.querySelector('.problem p').innerText")).to.equal(
+      'orders.yaml:\nerror: a: unknown field\n  → remove it\nerror: b: missing field\n  → add it',
+    );
+  });
+
+  it('fills the left column at 1280 pixels, even without backups', async () => {
+    await page.setViewport({ width: 1280, height: 800 });
+    const servers = detail(Date.now()).servers.map((each) => ({ ...each, archive: null }));
+    served.say = () => changed({ servers, backups: [], schedules: [] });
+    await open();
+    const bottom = (selector: string): Promise<unknown> =>
+      inPage(`document.querySelector(${quoted(selector)}).getBoundingClientRect().bottom`);
+    expect(await bottom('.connect')).to.equal(await bottom('.place:last-child'));
+    expect(await bottom('[aria-labelledby=recovery-title]')).to.equal(await bottom('.event-panel'));
+  });
+
+  it('renders every state from cluster creation to the end of a switchover', async () => {
+    const seen = [
+      ...simulateDetails(empty()),
+      ...simulateDetails(withSpec(running(), { primary: 'pg2' })),
+    ];
     expect(seen.map(({ change }) => change?.phase)).to.include.members(['stopping', 'promoting']);
     await open();
     for (const [index, cluster] of seen.entries()) {
@@ -183,10 +239,10 @@ describe('the web page in a browser', function () {
       await shows(because);
     }
     expect(await text('.node.primary')).to.match(/n2.*pg2/);
-    expect(complaints).to.deep.equal([]);
+    expect(browserErrors).to.deep.equal([]);
   });
 
-  it('shows labels and messages as they are, whatever they hold', async () => {
+  it('renders HTML in labels and messages as plain text', async () => {
     const evil = '<script>window.hacked = 1</script><img src=x onerror="window.hacked = 1">';
     const nowMs = Date.now();
     served.say = () =>
@@ -201,25 +257,25 @@ describe('the web page in a browser', function () {
     }
     expect(await inPage('window.hacked')).to.equal(undefined);
     expect(await page.$('#content img, #content script')).to.equal(null);
-    expect(complaints).to.deep.equal([]);
+    expect(browserErrors).to.deep.equal([]);
   });
 
-  it('lets nobody in with a wrong token, and anybody with the right one', async () => {
+  it('rejects an invalid token and accepts the valid token', async () => {
     const answer = await page.goto(served.url);
     expect(answer?.status()).to.equal(401);
     expect(await inPage('document.activeElement.id')).to.equal('token');
     await page.keyboard.type('a guess');
     await Promise.all([page.waitForNavigation(), page.keyboard.press('Enter')]);
-    expect(await text('[role=alert]')).to.include('That is not the token');
+    expect(await text('[role=alert]')).to.include('Invalid token');
     await page.type('#token', TOKEN);
     await Promise.all([page.waitForNavigation(), page.keyboard.press('Enter')]);
     await shows('orders');
     expect(await inPage('document.cookie')).to.equal('');
   });
 
-  it('knows one who is logged in and comes by a link on another site', async () => {
+  it('recognizes a logged-in user who follows a link from another site', async () => {
     await open();
-    // To a browser, localhost is another site than 127.0.0.1.
+    // Browsers treat localhost and 127.0.0.1 as different sites.
     await page.goto(served.url.replace('127.0.0.1', 'localhost'));
     expect(await text('body')).to.include('pgswarm page');
     await inPage(`void (location.href = ${quoted(served.url)})`);
@@ -227,7 +283,7 @@ describe('the web page in a browser', function () {
     expect(new URL(page.url()).hostname).to.equal('127.0.0.1');
   });
 
-  it('asks nobody else for anything, and is small', async () => {
+  it('makes no third-party requests and stays within its size budget', async () => {
     let bytes = 0;
     const session = await page.createCDPSession();
     await session.send('Network.enable');
@@ -238,7 +294,7 @@ describe('the web page in a browser', function () {
     expect(bytes).to.be.within(60_000, BYTES_MAX);
   });
 
-  it('is painted at once', async () => {
+  it('paints within 300 ms', async () => {
     await open();
     const paints: number[] = [];
     for (let attempt = 0; attempt < 5; attempt += 1) {
@@ -254,7 +310,7 @@ describe('the web page in a browser', function () {
     expect(Math.min(...paints)).to.be.below(FIRST_PAINT_MAX_MS);
   });
 
-  it('follows the system’s theme until another one is chosen', async () => {
+  it('follows the system theme until the user selects a theme', async () => {
     await open();
     const paper = (): Promise<unknown> => inPage('getComputedStyle(document.body).backgroundColor');
     const prefer = (value: string): Promise<void> =>
@@ -267,7 +323,7 @@ describe('the web page in a browser', function () {
     await page.click('#theme');
     expect([await paper(), await inPage('document.querySelector("#theme").title')]).to.deep.equal([
       light,
-      'theme: light',
+      'Theme: light',
     ]);
     await page.reload();
     await page.waitForSelector('.node.primary');
@@ -286,12 +342,12 @@ describe('the web page in a browser', function () {
     });
   }
 
-  it('is reached by the keyboard, in the order in which it is read', async () => {
+  it('supports keyboard navigation in reading order', async () => {
     const clusters = ['billing', 'orders'].map((name) => summaryOf(name, detail(Date.now())));
     served.say = () => ({ ...steady(), clusters });
     await open();
     const order: unknown[] = [];
-    for (let press = 0; press < 8; press += 1) {
+    for (let press = 0; press < 9; press += 1) {
       await page.keyboard.press('Tab');
       order.push(
         await inPage(
@@ -300,24 +356,25 @@ describe('the web page in a browser', function () {
       );
     }
     expect(order).to.deep.equal([
-      'Skip to the cluster',
+      'Skip to content',
       'pgswarm',
       'All clusters',
       'billing',
       'orders',
-      'theme: as the system',
+      'Theme: system',
+      await text('#conditions summary'),
       'Backups',
-      'Events, the newest first',
+      'Events, newest first',
     ]);
-    // What is drawn anew does not take the focus away.
+    // An update must preserve the focus.
     served.say = () => ({ ...changed({ phase: 'Paused' }), clusters });
     await shows('Paused');
     expect(await inPage("document.activeElement.getAttribute('aria-label')")).to.equal(
-      'Events, the newest first',
+      'Events, newest first',
     );
   });
 
-  it('shows all clusters, and the one that is chosen', async () => {
+  it('lists all clusters and opens the selected cluster', async () => {
     const clusters = ['billing', 'orders'].map((name) => summaryOf(name, detail(Date.now())));
     served.say = (cluster) => ({
       ...changed({ cluster: 'billing' }),
@@ -334,34 +391,34 @@ describe('the web page in a browser', function () {
     await page.waitForSelector('.card');
   });
 
-  it('says what to do where there is no cluster, or none of that name', async () => {
+  it('shows guidance if no cluster exists or the selected cluster is unknown', async () => {
     served.say = () => ({ at: new Date().toISOString(), clusters: [], cluster: null });
     await open();
-    expect(await text('#content')).to.include('pgswarm apply -f examples/pair.yaml');
+    expect(await text('#content')).to.include('pgswarm init orders > orders.yaml');
     const clusters = ['billing', 'orders'].map((name) => summaryOf(name, detail(Date.now())));
     served.say = () => ({ at: new Date().toISOString(), clusters, cluster: null });
     await page.goto(`${served.url}#/nobody`);
-    await shows('Nothing is known of nobody');
+    await shows('Cluster nobody not found');
   });
 
-  it('says since when it is old, and is live again by itself', async () => {
+  it('shows the time of the last update when disconnected, and reconnects automatically', async () => {
     await open();
     stopServing(served);
     await page.waitForSelector('#stale:not([hidden])');
     expect(await text('#stale')).to.match(
-      /^No connection to the operator\. What you see is as it was at \d\d:\d\d:\d\d\./,
+      /^Could not connect to the operator\. Last updated at \d\d:\d\d:\d\d\./,
     );
-    expect(await text('#connection')).to.equal('not live');
+    expect(await text('#connection')).to.equal('disconnected');
     served = await servePage(() => changed({ phase: 'Paused' }), { port: served.port });
     await shows('Paused');
     await page.waitForSelector('#stale[hidden]');
   });
 
-  it('says so when no operator leads', async () => {
+  it('reports that there is no leading operator', async () => {
     await open();
     served.say = () => null;
     await page.waitForSelector('#stale:not([hidden])');
-    expect(await text('#stale')).to.include('No operator leads at the moment. What you see');
+    expect(await text('#stale')).to.include('No leading operator is available. Last updated');
     served.say = steady;
     await page.waitForSelector('#stale[hidden]');
   });

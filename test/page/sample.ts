@@ -1,6 +1,11 @@
-/** What an operator could say of a cluster in the middle of its life: everything has something to show. */
+/** Sample data for an established cluster, with content for every section of the page. */
 import { type ArchiveStatus } from '../../src/core/archive/status';
-import { summaryOf, type ClusterDetail, type Overview } from '../../src/core/overview';
+import {
+  buildConditionHeadlines,
+  summaryOf,
+  type ClusterDetail,
+  type Overview,
+} from '../../src/core/overview';
 import { type ClusterEvent } from '../../src/core/state';
 import { type BackupStatus, type Condition, type ServerStatus } from '../../src/core/status';
 import { healthy } from '../support/healthy';
@@ -14,10 +19,10 @@ const HOUR = 60 * MINUTE;
 
 const ago = (nowMs: number, ms: number): string => new Date(nowMs - ms).toISOString();
 
-/** The conditions of a healthy cluster, as the real table has them. */
+/** Returns the conditions that the production code computes for a healthy cluster. */
 function healthyConditions(): readonly Condition[] {
   const situation = healthy();
-  if (situation.state === null) throw new Error('the model has made no record');
+  if (situation.state === null) throw new Error('the model did not create a state record');
   return statusOf(viewOf(situation, situation.state), decide(situation)).conditions.map((each) => ({
     ...each,
     status: 'True',
@@ -62,7 +67,7 @@ export function server(nowMs: number, changes: Partial<ServerStatus>): ServerSta
     dataVolume: { sizeBytes: 80 * GB, freeBytes: 46 * GB, fullInMs: null, stage: 'ample' },
     archive: archive(nowMs, 6.4 * 24 * HOUR),
     eligible: true,
-    because: 'it streams and is close enough behind',
+    because: 'the standby is streaming and its lag is within the limit',
     ...changes,
   };
 }
@@ -83,7 +88,7 @@ const backup = (
   stoppedAt: ago(nowMs, days * 24 * HOUR),
   bytes: 3.4 * GB,
   because: 'schedule nightly',
-  retention: 'kept because it is among the last 7',
+  retention: 'kept: one of the last 7 backups',
   on: ['pg1', 'pg2'],
   verifiedAt: ago(nowMs, days * 24 * HOUR - 9 * MINUTE),
   problem: null,
@@ -92,20 +97,24 @@ const backup = (
 
 const EVENTS: readonly (readonly [hours: number, rule: string, message: string])[] = [
   [151, 'declare', 'the cluster was declared'],
-  [150.99, 'initialise', 'initialising pg1: all data volumes are empty'],
-  [150.98, 'initialised', 'pg1 has been initialised and is the first primary'],
-  [150.9, 'record-volume', 'the data volume of pg2 is complete'],
-  [125, 'backup-end', 'pg2 has taken a base backup for schedule nightly'],
-  [101, 'backup-end', 'pg2 has taken a base backup for schedule nightly'],
-  [77, 'backup-end', 'pg2 has taken a base backup for schedule nightly'],
-  [58, 'failover-begin', 'the primary pg1 is lost: its lease is over; asking who can take over'],
-  [58, 'failover-promote', 'pg2 has received up to 1/2C03F148 and is promoted'],
-  [53, 'backup-end', 'pg1 has taken a base backup for schedule nightly'],
-  [29, 'backup-end', 'pg1 has taken a base backup for schedule nightly'],
-  [9.2, 'switchover-begin', 'switchover from pg2 to pg1 begins: declared in generation 7'],
-  [9.2, 'switchover-promote', 'pg2 stopped at 1/9E000028; pg1 has all of it and is promoted'],
-  [9.2, 'promotion-finish', 'pg1 is primary now, pg2 was before'],
-  [5, 'backup-end', 'pg2 has taken a base backup for schedule nightly'],
+  [150.99, 'initialise', 'initializing pg1: all data volumes are empty'],
+  [150.98, 'initialised', 'pg1 was initialized and is the first primary'],
+  [150.9, 'record-volume', 'the data volume of pg2 is ready'],
+  [125, 'backup-end', 'pg2 completed a base backup for schedule nightly'],
+  [101, 'backup-end', 'pg2 completed a base backup for schedule nightly'],
+  [77, 'backup-end', 'pg2 completed a base backup for schedule nightly'],
+  [58, 'failover-begin', 'the primary pg1 is unavailable: its lease expired; starting a failover'],
+  [58, 'failover-promote', 'promoting pg2, which has received WAL up to 1/2C03F148'],
+  [53, 'backup-end', 'pg1 completed a base backup for schedule nightly'],
+  [29, 'backup-end', 'pg1 completed a base backup for schedule nightly'],
+  [9.2, 'switchover-begin', 'switchover from pg2 to pg1 started: declared in generation 7'],
+  [
+    9.2,
+    'switchover-promote',
+    'pg2 stopped at 1/9E000028; promoting pg1, which has replayed all WAL',
+  ],
+  [9.2, 'promotion-finish', 'pg1 is now the primary (previously pg2)'],
+  [5, 'backup-end', 'pg2 completed a base backup for schedule nightly'],
 ];
 
 export const eventsAt = (nowMs: number): readonly ClusterEvent[] =>
@@ -116,7 +125,7 @@ export const eventsAt = (nowMs: number): readonly ClusterEvent[] =>
     message,
   }));
 
-/** A trio: pg1 is the primary, pg2 is waited for, pg3 is not. */
+/** Builds a cluster with the primary pg1 and the synchronous standbys pg2 and pg3. */
 export function detail(nowMs: number, changes: Partial<ClusterDetail> = {}): ClusterDetail {
   return {
     cluster: 'orders',
@@ -160,6 +169,7 @@ export function detail(nowMs: number, changes: Partial<ClusterDetail> = {}): Clu
       }),
     ],
     conditions: healthyConditions(),
+    endpoints: ['10.9.0.11:6432', '10.9.0.12:6432', '10.9.0.13:6432'],
     lastChange: {
       kind: 'switchover',
       from: 'pg2',
@@ -187,7 +197,7 @@ export function detail(nowMs: number, changes: Partial<ClusterDetail> = {}): Clu
       },
     ],
     offSiteSummary: null,
-    decision: { rule: 'steady', because: 'everything is as the spec wants it' },
+    decision: { rule: 'steady', because: 'the cluster matches its spec' },
     events: eventsAt(nowMs),
     change: null,
     synchronousStandbys: ['pg2', 'pg3'],
@@ -197,9 +207,10 @@ export function detail(nowMs: number, changes: Partial<ClusterDetail> = {}): Clu
   };
 }
 
-/** The same a moment after its primary has fallen silent. */
+/** Returns the same cluster shortly after its primary stopped responding. */
 export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetail {
-  const because = 'pg1 may still write for 0.9 s; pg2 and pg3 have said how far they are';
+  const because =
+    'the lease of pg1 expires in 0.9 s; pg2 and pg3 have reported their WAL positions';
   return {
     ...cluster,
     phase: 'Failover',
@@ -211,7 +222,7 @@ export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetai
       eligible: false,
       ...(each.role === 'primary'
         ? { role: null, state: 'unknown', known: false }
-        : { state: 'not streaming', because: 'the primary is being replaced' }),
+        : { state: 'not streaming', because: 'a failover is in progress' }),
     })),
     decision: { rule: 'failover-await', because },
     change: {
@@ -220,7 +231,7 @@ export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetai
       from: 'pg1',
       to: null,
       phase: 'electing',
-      reason: 'it was last heard 4.1 s ago',
+      reason: 'it last reported 4.1 s ago',
       harmless: null,
       knownLsn: '1/A43F0148',
       generation: 7,
@@ -232,8 +243,9 @@ export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetai
         ? {
             ...each,
             status: 'False',
-            reason: each.type === 'Ready' ? 'Failover' : 'NotStreaming',
-            message: each.type === 'Ready' ? because : 'pg2 and pg3 do not stream from the primary',
+            reason: each.type === 'Ready' ? 'Electing' : 'NotStreaming',
+            message:
+              each.type === 'Ready' ? because : 'pg2 and pg3 are not streaming from the primary',
             since: ago(nowMs, 4100),
           }
         : each,
@@ -244,17 +256,17 @@ export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetai
         at: ago(nowMs, 1100),
         term: 3,
         rule: 'failover-begin',
-        message: 'the primary pg1 is lost: it was last heard 3.0 s ago; asking who can take over',
+        message: 'the primary pg1 is unavailable: it last reported 3.0 s ago; starting a failover',
       },
     ],
   };
 }
 
-/** One cluster, shown in full. */
+/** Builds an overview that contains only this cluster, with its details. */
 export function overviewOf(cluster: ClusterDetail, nowMs: number): Overview {
   return {
     at: new Date(nowMs).toISOString(),
     clusters: [summaryOf(cluster.cluster, cluster)],
-    cluster,
+    cluster: { ...cluster, headlines: buildConditionHeadlines(cluster) },
   };
 }

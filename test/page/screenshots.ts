@@ -1,7 +1,7 @@
 /**
- * Takes the pictures of the documentation: `npx ts-node -T test/page/screenshots.ts`. A steady cluster
- * in the light theme, and one in the midst of a failover in the dark one. `pngquant --ext .png --force`
- * makes them small afterwards.
+ * Takes the documentation's screenshots: a healthy cluster in the light theme and a failover in the
+ * dark theme. Run `npx ts-node -T test/page/screenshots.ts`, then compress the images with
+ * `pngquant --ext .png --force`.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -9,10 +9,10 @@ import { overviewOf, detail, midFailover } from './sample';
 import { findChromium, openBrowser, servePage, stopServing, TOKEN } from './browser';
 
 const FOLDER = join(__dirname, '../../docs/images');
-/** So much is to be seen of the lag. */
+/** The time needed to fill the lag chart with samples. */
 const WATCHED_MS = 58_000;
 
-/** Two standbys that fall behind a little from time to time. */
+/** Simulates two standbys with occasional lag spikes. */
 function lags(nowMs: number): readonly [number, number] {
   const seconds = nowMs / 1000;
   const wave = Math.max(0, Math.sin(seconds / 4.5)) ** 5;
@@ -22,7 +22,7 @@ function lags(nowMs: number): readonly [number, number] {
 
 async function main(): Promise<void> {
   const chromium = findChromium();
-  if (chromium === null) throw new Error('there is no Chromium; apt-get install chromium');
+  if (chromium === null) throw new Error('could not find Chromium; run apt-get install chromium');
   const browser = await openBrowser(chromium);
   let isFailing = false;
   const served = await servePage(() => {

@@ -1,10 +1,10 @@
-/** Commands in the shell blocks of the pages. */
+/** Extracts the commands from the documentation's shell code blocks. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 
 const ROOT = join(__dirname, '../..');
 
-/** Paths from the root of the project. */
+/** The documentation files, relative to the project root. */
 export const PAGES: readonly string[] = [
   'README.md',
   ...readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
@@ -14,7 +14,7 @@ export const PAGES: readonly string[] = [
 
 export const readPage = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 
-/** Lines of the blocks, without comments. */
+/** Returns the lines of all shell code blocks, without comments. */
 export const shellLines = (text: string): readonly string[] =>
   [...text.matchAll(/^```sh\n(.*?)^```/gms)]
     .flatMap(([, code]) => code!.split('\n'))

@@ -4,23 +4,23 @@ import { detail, overviewOf } from '../page/sample';
 
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');
 
-/** What the page's own script makes of a change; it is what browsers run. */
+/** The type of the function that browsers use to apply an update. */
 type Apply = (before: Overview | null, change: object) => Overview;
 let applyChange: Apply;
 
-describe('what the web page is told', () => {
+describe('an overview update for the web page', () => {
   before(async () => {
     ({ applyChange } = (await import('../../src/page/stream.mjs')) as unknown as {
       applyChange: Apply;
     });
   });
 
-  it('is everything at first', () => {
+  it('contains the complete overview initially', () => {
     const overview = overviewOf(detail(NOW), NOW);
     expect(overviewChange(null, overview)).to.deep.equal(overview);
   });
 
-  it('is only the time when nothing has changed', () => {
+  it('contains only the time if nothing has changed', () => {
     const change = overviewChange(
       overviewOf(detail(NOW), NOW),
       overviewOf(detail(NOW), NOW + 1000),
@@ -28,7 +28,7 @@ describe('what the web page is told', () => {
     expect(change).to.deep.equal({ at: '2026-01-01T12:00:01.000Z', parts: {} });
   });
 
-  it('is the part of a cluster that has changed', () => {
+  it('contains only the changed fields of a cluster', () => {
     const lease = { ttlMs: 5000, leftMs: 100, peers: [] };
     const change = overviewChange(
       overviewOf(detail(NOW), NOW),
@@ -38,24 +38,31 @@ describe('what the web page is told', () => {
     expect(change).not.to.have.any.keys('cluster', 'clusters');
   });
 
+  it('removes an optional field that is no longer present', () => {
+    const before = overviewOf(detail(NOW, { swarmLead: 'n1' }), NOW);
+    const after = overviewOf(detail(NOW), NOW);
+    const update = JSON.parse(JSON.stringify(overviewChange(before, after))) as object;
+    expect(applyChange(before, update)).to.deep.equal(after);
+  });
+
   const none: Overview = { at: '2026-01-01T12:00:00.000Z', clusters: [], cluster: null };
   const other = overviewOf(detail(NOW, { cluster: 'billing', term: 9 }), NOW);
   const journey: readonly (readonly [string, Overview])[] = [
     ['none', none],
-    ['the first one', overviewOf(detail(NOW), NOW)],
-    ['in another phase', overviewOf(detail(NOW, { phase: 'Failover', steps: ['x'] }), NOW)],
-    ['none again', none],
-    ['another one', other],
-    ['the first one again', overviewOf(detail(NOW), NOW)],
+    ['the first cluster', overviewOf(detail(NOW), NOW)],
+    ['a different phase', overviewOf(detail(NOW, { phase: 'Failover', steps: ['x'] }), NOW)],
+    ['no cluster', none],
+    ['a different cluster', other],
+    ['the first cluster again', overviewOf(detail(NOW), NOW)],
   ];
   for (const [index, [name, after]] of journey.entries()) {
-    it(`leads a browser from ${journey.at(index - 1)?.[0] ?? ''} to ${name}`, () => {
+    it(`takes the page from ${journey.at(index - 1)?.[0] ?? ''} to ${name}`, () => {
       const before = journey.at(index - 1)?.[1] ?? none;
       expect(applyChange(before, overviewChange(before, after))).to.deep.equal(after);
     });
   }
 
-  it('has a summary also of a cluster that was not looked at yet', () => {
+  it('summarizes a cluster even if it has not been observed yet', () => {
     expect(summaryOf('orders', null)).to.include({ name: 'orders', phase: 'Creating' });
     const summary = summaryOf('orders', detail(NOW));
     expect(summary.servers.map(({ name }) => name)).to.deep.equal(['pg1', 'pg2', 'pg3']);

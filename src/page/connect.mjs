@@ -1,0 +1,33 @@
+/** Renders the addresses that applications should connect to. */
+import { h } from './dom.mjs';
+
+/** @param {import('../core/overview').ClusterDetail} cluster */
+export function renderConnectPanel({ cluster, endpoints = [], servers }) {
+  const hasEndpoint = endpoints.length > 0;
+  const addresses = hasEndpoint ? endpoints : servers.flatMap(({ address }) => address ?? []);
+  const instructions = hasEndpoint
+    ? 'Applications can use any of these endpoint addresses. Each one routes connections to the current primary.'
+    : [
+        'Applications should list all of these servers and set ',
+        h('code', {}, 'target_session_attrs=read-write'),
+        ' to find the primary.',
+      ];
+  return h(
+    'section',
+    { class: 'panel connect', 'aria-labelledby': 'connect-title' },
+    h('h2', { id: 'connect-title' }, 'Connect'),
+    h('p', {}, addresses.length === 0 ? 'No addresses are available yet.' : instructions),
+    h(
+      'ul',
+      { class: 'addresses' },
+      addresses.map((address) => h('li', {}, h('code', {}, address))),
+    ),
+    h(
+      'p',
+      { class: 'note' },
+      'For a connection URI, run ',
+      h('code', {}, `pgswarm connect ${cluster}`),
+      '.',
+    ),
+  );
+}
