@@ -1,7 +1,6 @@
 /**
- * `npm run bench:archive-lag`: how long a commit is on its server's disk alone, until the archive has it, too,
- * beside `pg_receivewal --synchronous`, which is what others stream WAL with. With little to write, and with
- * all that the machine can write.
+ * `npm run bench:archive-lag`: measures the delay between a commit and its arrival in the archive,
+ * compared with `pg_receivewal --synchronous`, under light and maximum write load.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -41,7 +40,7 @@ const SETTINGS = {
   retention: { keep: null, maxAgeMs: null },
 } as const;
 
-/** Up to where an archive volume leads: the last whole segment, or the beginning of the next one. */
+/** Returns the last LSN in an archive volume, including the open segment. */
 function archivedLsn(archive: string): Lsn {
   const ends = readdirSync(archive, { recursive: true, encoding: 'utf8' }).flatMap((path) => {
     const [, isOpen, name = ''] =
@@ -84,7 +83,7 @@ async function main({ samples }: { readonly samples: number }): Promise<void> {
     return client;
   };
   try {
-    await step('a primary', async () => {
+    await step('starting a primary', async () => {
       await server.start();
       leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
       await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
@@ -118,7 +117,7 @@ async function main({ samples }: { readonly samples: number }): Promise<void> {
         const [mine = 0, others = 0] = await Promise.all(both);
         own.push(mine);
         theirs.push(others);
-        // Not always at the same distance from the next look.
+        // A random pause keeps commits from synchronizing with the polling interval.
         await sleep(PAUSE_MS * Math.random());
       }
       const bytes = Number(lsnBytes(await currentLsn(client)) - lsnBytes(beganLsn));
@@ -132,7 +131,7 @@ async function main({ samples }: { readonly samples: number }): Promise<void> {
         rows.push([name, load, rate.toFixed(1), String(all.length), ...figures]);
       }
     };
-    await step('little to write', async () => await measure('little'));
+    await step('measuring under light load', async () => await measure('light'));
     let isOver = false;
     const writers = Array.from({ length: WRITERS }, async () => {
       const writer = await connect();
@@ -143,7 +142,7 @@ async function main({ samples }: { readonly samples: number }): Promise<void> {
         ]);
       }
     });
-    await step('as much as it can', async () => await measure('much'));
+    await step('measuring under maximum load', async () => await measure('maximum'));
     isOver = true;
     await Promise.all(writers);
     console.log(table(['milliseconds', 'load', 'MB/s', 'n', 'median', 'min', 'max'], rows));

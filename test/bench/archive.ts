@@ -1,8 +1,8 @@
 /**
- * `npm run bench:archive`: how fast a burst of WAL is archived, against the shell command that does
- * the least that is safe: copy, sync the file, rename, sync the directory. PostgreSQL's archiver is
- * played by a loop that runs the command for one segment after the other, as PostgreSQL does. Where
- * pgBackRest is installed, its `archive-push` is measured in the same run.
+ * `npm run bench:archive`: measures how fast a burst of WAL is archived. The baseline is the
+ * simplest safe shell command: copy, sync the file, rename and sync the directory. A loop simulates
+ * PostgreSQL's archiver by running the command for each segment in turn. pgBackRest's
+ * `archive-push` is also measured if it is installed.
  */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -29,14 +29,14 @@ interface Options {
 
 interface Speed {
   readonly segmentsPerSecond: number;
-  /** Of all processors, for a segment: it tells more than the speed where others work, too. */
+  /** Total CPU time per segment. On a busy machine, this is more reliable than throughput. */
   readonly processorMs: number;
 }
 
 interface Burst extends Speed {
-  /** Of commands whose segment is stored already: it is read and hashed, and not written. */
+  /** Durations for segments that are already archived, which are hashed but not written again. */
   readonly againMs: readonly number[];
-  /** How much more memory the process has had than before the burst. */
+  /** The increase in the process's peak memory use during the burst. */
   readonly grownMb: number;
 }
 
@@ -44,22 +44,22 @@ const segmentBytes = 16 * 1024 ** 2;
 const agains = 20;
 const pageBytes = 8192;
 const script = resolve(__dirname, '../../manifests/image/wal-command.sh');
-/** What an administrator would write, with what makes it safe. */
+/** A typical hand-written archive command, with the syncs that make it durable. */
 const copyCommand =
   'cp "$1" "$3/$2.new" && sync "$3/$2.new" && mv "$3/$2.new" "$3/$2" && sync "$3"';
 
 const program = new Command('bench:archive')
   .option('-n, --segments <count>', 'segments in a burst', Number, 200)
   .option('-r, --rounds <count>', 'bursts of each kind, interleaved', Number, 3)
-  .option('--gzip', 'with gzip, too, which takes its time')
-  .option('-d, --directory <path>', 'where there is room for two bursts', tmpdir());
+  .option('--gzip', 'also measure gzip, which is slow')
+  .option('-d, --directory <path>', 'working directory, with disk space for two bursts', tmpdir());
 
 async function main({ segments, rounds, directory, gzip = false }: Options): Promise<void> {
   const place = await mkdtemp(join(directory, 'pgswarm-bench-'));
   const kinds = (await availableCompressions()).filter((each) => gzip || each !== 'gzip');
   try {
     const names = await step(`writing ${segments} segments`, () => writeWal(place, segments));
-    // Memory that the kernel uses for the first time is slow: the first burst pays for all others.
+    // The kernel is slow to use memory for the first time, so the first burst is not measured.
     await step('warming up', () => copyBurst(place, names));
     const copies: Speed[] = [];
     const bursts = new Map<Compression, Burst[]>();
@@ -85,7 +85,7 @@ async function main({ segments, rounds, directory, gzip = false }: Options): Pro
   }
 }
 
-/** Segments as a busy server writes them: a third of a page is new, the rest repeats itself. */
+/** Generates realistic segments, in which a third of each page is unique and the rest repeats. */
 async function writeWal(place: string, count: number): Promise<readonly string[]> {
   await mkdir(join(place, 'pg_wal', 'archive_status'), { recursive: true });
   const repeated = randomBytes(Math.ceil((pageBytes * 2) / 3));
@@ -193,7 +193,7 @@ function report(
   const best = summarise(ratesOf(copies))?.median ?? NaN;
   const head = [
     ...['archive command', 'segments/s', 'min', 'max', '× cp'],
-    ...['CPU, ms', 'again, ms', 'RSS, + MB'],
+    ...['CPU, ms', 'duplicate, ms', 'RSS, + MB'],
   ];
   const row = (name: string, speeds: readonly Speed[], rest: readonly string[]): string[] => {
     const { median, min, max } = summarise(ratesOf(speeds)) ?? { median: NaN, min: NaN, max: NaN };

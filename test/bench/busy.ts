@@ -1,7 +1,7 @@
 /**
- * `npm run bench:busy`: whether a machine that is merely busy loses its primary. So many processes do
- * nothing but count, each in a session of its own, since Linux shares the processors by session. Beside
- * them one client each writes to a cluster under pgswarm, to a plain PostgreSQL, and to one under Patroni.
+ * `npm run bench:busy`: checks whether CPU contention alone causes a failover. Each busy process
+ * runs in its own session, because Linux allocates CPU time by session. Meanwhile, clients write to
+ * a pgswarm cluster, a plain PostgreSQL server and a Patroni cluster.
  */
 import { Command, Option } from 'commander';
 import { spawn } from 'node:child_process';
@@ -29,20 +29,20 @@ interface Options {
   readonly keep?: boolean;
 }
 
-/** By then all of them are busy. */
+/** The time allowed for all busy processes to start. */
 const STARTED_MS = 5000;
 
 const program = new Command('bench:busy')
   .option('--busy <counts>', 'busy processes, one run for each number', '40,80')
   .option('--seconds <count>', 'length of each run', Number, 600)
-  .option('--rest <seconds>', 'before each run', Number, 20)
+  .option('--rest <seconds>', 'pause before each run', Number, 20)
   .option(
     '--share <sessions>',
-    'weight of the whole lab, in busy sessions; by itself that of all of them',
+    'CPU weight of the lab, in busy sessions; defaults to the number of busy processes',
     Number,
   )
-  .option('--no-patroni', 'without a pair under Patroni')
-  .option('--lab <name>', 'its lab', 'bench')
+  .option('--no-patroni', 'skip the Patroni cluster')
+  .option('--lab <name>', 'lab name', 'bench')
   .addOption(
     new Option('--image <how>', 'the product image')
       .choices(['build', 'existing'])
@@ -54,10 +54,10 @@ interface Row {
   readonly busy: number;
   readonly what: string;
   readonly longestMs: number;
-  /** Of more than a second each. */
+  /** The number of write pauses longer than one second. */
   readonly pauses: number;
   readonly pausedMs: number;
-  /** Of the server that took the writes. */
+  /** The number of times that the primary changed. */
   readonly changes: number;
   readonly acknowledged: number;
   readonly lost: number;
@@ -79,9 +79,9 @@ async function main(options: Options): Promise<void> {
       const rows: Row[] = [];
       for (const busy of options.busy.split(',').map(Number)) {
         await step(`${busy} busy processes for ${options.seconds} s`, async () => {
-          // Half of the processors by right, as systemd gives it to a machine's services.
+          // Give the lab half of the CPU time, as systemd does for system services.
           await takeShare(options.share ?? busy);
-          // A client that does not get to run would tell of pauses that no server has made.
+          // A client starved of CPU time would report pauses that the servers did not cause.
           await joinShare();
           await cluster.settled();
           await pause(options.rest * 1000);
@@ -108,7 +108,7 @@ async function run(
   const clients = servers.map(({ what, uri }) => ({ what, client: clientOf(uri, suffix) }));
   for (const { client } of clients) await client.start();
   const ended = Array.from({ length: busy }, () => beBusy(seconds));
-  // Starting them keeps this program from writing.
+  // Starting the busy processes delays this process's writes.
   await pause(STARTED_MS);
   const sinceMs = performance.now();
   await Promise.all(ended);
@@ -129,7 +129,7 @@ async function run(
   );
 }
 
-/** Of the server that takes the writes. */
+/** Counts how often writes moved to a different server. */
 const changesOf = (client: WritingClient, sinceMs: number, untilMs: number): number =>
   client
     .gapsOver(0, sinceMs, untilMs)
@@ -138,7 +138,7 @@ const changesOf = (client: WritingClient, sinceMs: number, untilMs: number): num
 const clientOf = (uri: string, table: string): WritingClient =>
   new WritingClient({ uri, table, writers: 1, stubborn: null });
 
-/** Resolves with its end. */
+/** Runs a busy loop and resolves when it exits. */
 async function beBusy(seconds: number): Promise<void> {
   const begin = `echo $$ > ${rootGroup}/cgroup.procs; while :; do :; done`;
   const loop = ['timeout', String(seconds), 'sh', '-c', begin] as const;
@@ -155,7 +155,7 @@ const placeOf = ({ lab }: Deployment): Parameters<typeof HandMadePair.start>[0] 
 function drawn(rows: readonly Row[]): string {
   const seconds = (ms: number): string => (ms / 1000).toFixed(2);
   return table(
-    ['busy', 'writes to', 'longest pause, s', 'over 1 s', 'in all, s', 'changes', 'writes', 'lost'],
+    ['busy', 'writes to', 'longest pause, s', 'over 1 s', 'total, s', 'changes', 'writes', 'lost'],
     rows.map((row) => [
       ...[String(row.busy), row.what, seconds(row.longestMs), String(row.pauses)],
       ...[seconds(row.pausedMs), String(row.changes), String(row.acknowledged), String(row.lost)],

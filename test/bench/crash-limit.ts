@@ -1,6 +1,6 @@
 /**
- * The limit of every failover: two plain servers whose primary is killed, and somebody by hand who
- * knows it at once. On the same machine, with the same image and the same client.
+ * Measures the lower bound for failover time. The primary of two plain servers is killed and a
+ * script reacts immediately, using the same machine, image and client as the pgswarm benchmark.
  */
 import { note } from '../lab/progress';
 import { WritingClient } from '../support/client';
@@ -17,7 +17,7 @@ export interface CrashLimit {
 
 const settleWrites = 100;
 
-/** So many crashes with each answer, on one pair of servers. */
+/** Measures `n` crashes followed by a restart and `n` followed by a promotion, on one pair. */
 export async function measureCrashLimit(place: Place, n: number): Promise<CrashLimit[]> {
   const pair = await HandMadePair.start(place);
   try {
@@ -26,7 +26,9 @@ export async function measureCrashLimit(place: Place, n: number): Promise<CrashL
       const crashes = [];
       for (let number = 1; number <= n; number += 1) {
         crashes.push(await crash(pair, answer, `limit_${answer}_${number}`));
-        note(`by hand, ${answer}: gap ${crashes.at(-1)?.gapMs.toFixed(0) ?? ''} ms (${number})`);
+        note(
+          `baseline, ${answer}: write downtime ${crashes.at(-1)?.gapMs.toFixed(0) ?? ''} ms (${number})`,
+        );
       }
       limits.push({
         answer,

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:endpoint`: what clients with one plain address see of another primary, against clients that
- * know all servers and write in the same run.
+ * `npm run bench:endpoint`: compares the downtime of endpoint clients during a change of primary
+ * with that of a client that connects directly to the servers.
  */
 import { Command, Option } from 'commander';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
@@ -27,11 +27,11 @@ interface Options {
 }
 
 interface Seen {
-  /** Of the writer that knows all servers. */
+  /** The downtime of the directly connected writer. */
   readonly directMs: number;
-  /** Without an answer to any client of the endpoint: then its address accepts writes again. */
+  /** The longest period in which no endpoint client received a response. */
   readonly addressMs: number;
-  /** The longest that any client of the endpoint waited. */
+  /** The longest wait of any single endpoint client. */
   readonly endpointMs: number;
   readonly errors: number;
 }
@@ -43,18 +43,18 @@ const WAIT_MAX_MS = 60_000;
 const program = new Command('bench:endpoint')
   .option('--lab <name>', 'use this lab, with its operator, and leave it up')
   .option('-n <count>', 'changes of the primary', Number, 20)
-  .option('--clients <count>', 'of the endpoint', Number, 16)
-  .option('--pause <ms>', 'between two rows of a client', Number, 50)
+  .option('--clients <count>', 'number of endpoint clients', Number, 16)
+  .option('--pause <ms>', "pause between each client's inserts", Number, 50)
   .addOption(
     new Option('--pooling <mode>').choices(['transaction', 'session']).default('transaction'),
   )
   .addOption(
-    new Option('--change <what>', 'of the primary')
+    new Option('--change <what>', 'how to change the primary')
       .choices(['switchover', 'kill'])
       .default('switchover'),
   )
   .addOption(
-    new Option('--image <how>', 'the product image of the own lab')
+    new Option('--image <how>', 'the product image, unless --lab is given')
       .choices(['build', 'existing'])
       .default('build'),
   );
@@ -120,7 +120,7 @@ async function changePrimary(
   const sinceMs = performance.now();
   const errorsBefore = errorsOf(clients);
   const { server } = writer;
-  if (server === null) throw new Error('the writer has no server');
+  if (server === null) throw new Error('the writer is not connected');
   const isOver = writer
     .waitForOtherServer(server, WAIT_MAX_MS)
     .then(async () => await Promise.all(clients.map(async (each) => await each.untilWritten(2))));
@@ -134,7 +134,7 @@ async function changePrimary(
   };
 }
 
-/** Without an answer to any of them. */
+/** Returns the longest period in which no client received a response. */
 function longestSilenceMs(clients: readonly PlainClient[], sinceMs: number): number {
   const times = clients
     .flatMap(({ answers }) => answers.map(({ atMs }) => atMs))
@@ -160,7 +160,7 @@ function report(seen: readonly Seen[]): string {
   };
   const rows = [
     row(
-      'writer that knows all servers',
+      'directly connected writer',
       seen.map(({ directMs }) => directMs),
     ),
     row(
@@ -181,8 +181,8 @@ function report(seen: readonly Seen[]): string {
     ),
   ];
   const errors = seen.reduce((sum, each) => sum + each.errors, 0);
-  const head = ['time without an answer, ms', 'n', 'median', 'min', 'max'];
-  return `${table(head, rows)}\nerrors of the clients of the endpoint: ${errors}`;
+  const head = ['downtime, ms', 'n', 'median', 'min', 'max'];
+  return `${table(head, rows)}\nendpoint client errors: ${errors}`;
 }
 
 main(program.parse().opts<Options>()).catch((error: unknown) => {

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:failover`: how long writes stop when the primary is lost, until when everything is
- * redundant again, and what is lost; with the limit that a crash answered by hand reaches in the
- * same run. The faults are the main cells of the fault matrix.
+ * `npm run bench:failover`: measures write downtime, time to restore redundancy and data loss after
+ * a primary fails, for the main faults of the fault matrix. The baseline is a scripted, immediate
+ * response to a crash, measured in the same run.
  */
 import { Command, Option } from 'commander';
 import { writeFileSync } from 'node:fs';
@@ -44,33 +44,33 @@ const mainCells = [
   'node-kill-lead-moved',
 ];
 
-/** What is promised most, and what is promised least. */
+/** The configurations with the strongest and the weakest durability guarantees. */
 const shapes: readonly Shape[] = [
   { servers: 3, sync: 'required' },
   { servers: 2, sync: 'none' },
 ];
 
-/** After so long everything has come to rest, and for so long it is watched. */
+/** Used both as the settling time and as the measurement period. */
 const steadySeconds = 30;
 
 const program = new Command('bench:failover')
   .option('-n <count>', 'repetitions of each fault on each cluster', Number, 10)
-  .option('--cells <names>', 'of the fault matrix', mainCells.join(','))
-  .option('--rest <seconds>', 'before each fault', Number, 6)
-  .option('--lab <name>', 'its lab', 'bench')
+  .option('--cells <names>', 'fault matrix cells to run', mainCells.join(','))
+  .option('--rest <seconds>', 'pause before each fault', Number, 6)
+  .option('--lab <name>', 'lab name', 'bench')
   .addOption(
     new Option('--image <how>', 'the product image')
       .choices(['build', 'existing'])
       .default('build'),
   )
-  .option('--markdown <file>', 'write the figures as a document, too')
+  .option('--markdown <file>', 'also write the results to a Markdown file')
   .option('--keep', 'leave the lab up');
 
 async function main(options: Options): Promise<void> {
   const deployment = await openLab(options);
   try {
-    const limits = await step('the limit: crashes by hand', () => limit(deployment, options.n));
-    const steadyPercent = await step('watching a steady cluster', () => steady(deployment));
+    const limits = await step('measuring the baseline', () => limit(deployment, options.n));
+    const steadyPercent = await step('measuring an idle cluster', () => steady(deployment));
     const outcome = await runMatrix(deployment, {
       shapes,
       cells: cellsNamed(options.cells.split(',')),
@@ -95,17 +95,17 @@ const limit = ({ lab }: Deployment, n: number): Promise<CrashLimit[]> => {
   return measureCrashLimit({ daemon: lab.hostDocker, network, image: productImage }, n);
 };
 
-/** What heartbeats, leases and decisions of three servers take while nothing happens. */
+/** Measures the CPU use of heartbeats, leases and decisions in an idle three-server cluster. */
 async function steady(deployment: Deployment): Promise<number> {
   const [shape] = shapes;
-  if (shape === undefined) throw new Error('no cluster to watch');
+  if (shape === undefined) throw new Error('no cluster configuration to measure');
   await (await MatrixCluster.create(deployment, shape)).settled();
   await pause(steadySeconds * 1000);
   const idle = await measureIdle(deployment.lab, steadySeconds);
   return idle.reduce((sum, { processorPercent }) => sum + processorPercent, 0);
 }
 
-/** In words that need no knowledge of this machine. */
+/** Describes the command, date and hardware for readers of the report. */
 const circumstances = ({ n, cells }: Options): string => {
   const chosen = cells === mainCells.join(',') ? '' : ` --cells ${cells}`;
   const processors = cpus();

@@ -1,7 +1,7 @@
 /**
- * How long PostgreSQL takes to be gone: the margins of a lease (`src/core/failover/lease.ts`) are chosen by
- * these figures. Real PostgreSQL with writing sessions on this machine, alone and with busy programs
- * beside it; no Docker. `npm run bench:fence -- -n 20`.
+ * `npm run bench:fence -- -n 20`: measures how long PostgreSQL takes to exit. The lease margins in
+ * `src/core/failover/lease.ts` are based on these results. The benchmark runs a local server with
+ * writing sessions, with and without CPU contention, and does not need Docker.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -25,19 +25,19 @@ interface Scene {
   readonly manager: BareManager;
 }
 
-/** A deadline that passes while everything is frozen. */
+/** This deadline is short enough to expire while the processes are frozen. */
 const HOLD_MS = 200;
 const FROZEN_MS = 500;
-/** Programs per core that want it all. */
+/** The number of CPU-bound processes per core. */
 const BUSY_PER_CORE = 2;
-/** Until the benchmark has ended, however it ends. */
+/** The loop stops when the benchmark exits, even after a crash. */
 const BUSY = 'while kill -0 $PPID; do :; done';
 
-/** Each begins with writing sessions, and resolves with how long it took until nothing was left. */
+/** Each method stops a server with writing sessions and returns the elapsed time. */
 const WAYS: Readonly<Record<string, (scene: Scene) => Promise<number>>> = {
-  'SIGINT: a fast stop': (scene) => timeOf(scene, 'SIGINT'),
-  'SIGQUIT: an immediate stop': (scene) => timeOf(scene, 'SIGQUIT'),
-  'SIGKILL, until it is sent to all': async ({ server }) => {
+  'SIGINT: fast shutdown': (scene) => timeOf(scene, 'SIGINT'),
+  'SIGQUIT: immediate shutdown': (scene) => timeOf(scene, 'SIGQUIT'),
+  'SIGKILL, time to signal all processes': async ({ server }) => {
     const beganAtMs = performance.now();
     const gone = killProcessesIn(server.directory);
     const sentAtMs = performance.now();
@@ -54,7 +54,7 @@ const WAYS: Readonly<Record<string, (scene: Scene) => Promise<number>>> = {
     await manager.call({ kind: 'hold', inMs: HOLD_MS });
     return (await server.gone()) - deadlineMs;
   },
-  'the guard, from a thaw after it': async ({ server, manager }) => {
+  'the guard, resumed after its deadline': async ({ server, manager }) => {
     await manager.call({ kind: 'hold', inMs: HOLD_MS });
     const frozen = [manager.pid, manager.guardPid, ...server.processes];
     for (const pid of frozen) signal(pid, 'SIGSTOP');
@@ -108,8 +108,8 @@ async function rows(server: BareServer, options: Options, load: string): Promise
 
 async function main(): Promise<void> {
   const options = new Command('fence')
-    .option('-n <count>', 'how often each', Number, 10)
-    .option('--sessions <count>', 'that write', Number, 50)
+    .option('-n <count>', 'repetitions of each method', Number, 10)
+    .option('--sessions <count>', 'number of writing sessions', Number, 50)
     .parse()
     .opts<Options>();
   const binDirectory = findBinDirectory();
@@ -123,7 +123,7 @@ async function main(): Promise<void> {
     busy.push(...beBusy());
     const loaded = await rows(server, options, `${busy.length} busy programs`);
     console.log(
-      table(['ms until gone', 'load', 'n', 'median', 'min', 'max'], [...quiet, ...loaded]),
+      table(['time to exit, ms', 'load', 'n', 'median', 'min', 'max'], [...quiet, ...loaded]),
     );
   } finally {
     for (const program of busy) program.kill('SIGKILL');

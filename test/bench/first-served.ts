@@ -1,10 +1,10 @@
 /**
- * Clients of a benchmark stand for other machines: whatever the servers do, they do not wait for a processor.
- * On two cores with a whole Swarm an answer would else be noticed up to 170 ms after it has come.
+ * Benchmark clients represent separate machines, so they must not compete with the servers for CPU
+ * time. On two cores running a whole Swarm, that would delay responses by up to 170 ms.
  */
 import { run } from '../lab/shell';
 
-/** This process, and not what it starts. Only root may. */
+/** Gives this process, but not its children, real-time priority. Requires root. */
 export async function serveThisFirst(): Promise<void> {
   await run(['chrt', '--reset-on-fork', '--fifo', '--all-tasks', '--pid', '1', `${process.pid}`]);
 }

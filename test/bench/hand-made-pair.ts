@@ -13,7 +13,7 @@ import { type Answer, type CrashTimes, type SwitchTimes } from './two-postmaster
 const agentFile = join(__dirname, 'two-postmasters.ts');
 
 export class HandMadePair {
-  /** Follows the primary, with `target_session_attrs`. */
+  /** A multi-host URI that selects the primary with `target_session_attrs`. */
   readonly uri: string;
   readonly #agent: Agent;
 
@@ -22,7 +22,7 @@ export class HandMadePair {
     this.uri = uri;
   }
 
-  /** Starts the container, makes both servers, and waits until the second streams. */
+  /** Starts the container, creates both servers and waits until the standby is streaming. */
   static async start(place: Place, { archive = true } = {}): Promise<HandMadePair> {
     const password = randomBytes(12).toString('hex');
     const agent = new Agent(place, await compiledAgent(), password, archive);
@@ -38,22 +38,22 @@ export class HandMadePair {
     }
   }
 
-  /** One switchover; resolves when the old primary streams from the new one. */
+  /** Performs a switchover and resolves when the old primary is streaming from the new primary. */
   switchOver(): Promise<SwitchTimes> {
     return this.#agent.ask<SwitchTimes>('switch');
   }
 
-  /** One crash of the primary, answered at once; resolves when both stream again. */
+  /** Crashes the primary, recovers immediately and resolves when replication has resumed. */
   crash(answer: 'restart' | 'promote'): Promise<CrashTimes> {
     return this.#agent.ask<CrashTimes>(`crash-${answer}`);
   }
 
-  /** Makes two primaries of them, for those who must notice it. */
+  /** Causes split-brain, so that tests can verify its detection. */
   async split(): Promise<void> {
     await this.#agent.ask('split');
   }
 
-  /** The container that both are in. */
+  /** The container that runs both servers. */
   get container(): string {
     return this.#agent.container;
   }
@@ -68,7 +68,7 @@ async function compiledAgent(): Promise<string> {
   return transpileModule(await readFile(agentFile, 'utf8'), { compilerOptions }).outputText;
 }
 
-/** The other end of `two-postmasters.ts`. */
+/** Sends commands to `two-postmasters.ts` in the container. */
 class Agent {
   readonly #place: Place;
   readonly container = `pgswarm-bench-pair-${process.pid}`;
@@ -83,7 +83,7 @@ class Agent {
       env: dockerEnv(place.daemon),
       stdio: ['pipe', 'pipe', 'pipe'],
     });
-    this.#child.stdin.on('error', () => undefined); // The missing answer says it.
+    this.#child.stdin.on('error', () => undefined); // `ask` reports the missing response.
     this.#child.stderr.on('data', (chunk: Buffer) => {
       this.#log = (this.#log + chunk.toString()).slice(-4000);
     });
@@ -94,7 +94,8 @@ class Agent {
   async ask<T>(command: string): Promise<T> {
     this.#child.stdin.write(`${command}\n`);
     const line = await this.#answers.next();
-    if (line.done === true) throw new Error(`the pair of servers is gone:\n${this.#log}`);
+    if (line.done === true)
+      throw new Error(`the container of the two servers exited:\n${this.#log}`);
     const answer = JSON.parse(line.value) as Answer<T>;
     if (!answer.ok) throw new Error(`${answer.error}\n${this.#log}`);
     return answer.value;

@@ -1,15 +1,15 @@
-/** What pgswarm's own processes take while nothing happens, read from /proc inside the nodes. */
+/** Measures the resource use of idle pgswarm processes by reading /proc on each node. */
 import { type Lab } from '../lab/lab';
 import { pause } from '../lab/shell';
 
 export type Program = 'operator' | 'instance';
 
-/** One process over a time of idleness. */
+/** The resource use of one idle process. */
 export interface Idle {
   readonly node: string;
   readonly program: Program;
   readonly residentMb: number;
-  /** Of one core. */
+  /** CPU use as a percentage of one core. */
   readonly processorPercent: number;
 }
 
@@ -21,7 +21,7 @@ interface Sample {
   readonly ticks: number;
 }
 
-/** Linux counts processor time in these for every program. */
+/** Linux reports CPU time in clock ticks. */
 const ticksPerSecond = 100;
 
 // Columns 14 and 15 of stat are the ticks in user and kernel mode (manual page proc(5)); the name
@@ -38,7 +38,7 @@ const script = `for p in /proc/[0-9]*; do
   echo "$program \${p#/proc/} $resident $ticks"
 done`;
 
-/** Watches every process for so long; nothing else should happen in the lab. */
+/** Measures every process for the given period. The lab should otherwise be idle. */
 export async function measureIdle(lab: Lab, seconds: number): Promise<Idle[]> {
   const startedMs = performance.now();
   const before = await sample(lab);

@@ -1,4 +1,4 @@
-/** A lab with the operator installed as a user installs it, and the program as a user runs it. */
+/** Installs the operator in a lab and runs the CLI against it, as a user would. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Status } from '../../src/core/status';
@@ -35,37 +35,37 @@ export class Installation {
     return installation;
   }
 
-  /** A lab that is up, with the operator in it. */
+  /** Finds a running lab in which the operator is already installed. */
   static async find(name: string): Promise<Installation> {
     const lab = await Lab.find(name);
     const manager = (await lab?.manager()) ?? null;
-    if (lab === null || manager === null) throw new LabError(`No lab "${name}" answers.`);
+    if (lab === null || manager === null) throw new LabError(`Could not connect to lab "${name}".`);
     if (!existsSync(program)) {
       await step('compiling the program', () => run(['npm', 'run', 'build'], { cwd: repository }));
     }
     return new Installation(lab, manager);
   }
 
-  /** Where containers reach the nodes by their addresses. */
+  /** The daemon, network and image for containers that need to reach the nodes. */
   get place(): Place {
     const network = resourceName(this.lab.name);
     return { daemon: this.lab.hostDocker, network, image: productImage };
   }
 
-  /** Runs the program; it must succeed. */
+  /** Runs the CLI and throws if it fails. */
   async pgswarm(...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.#try(args);
     if (code !== 0) throw new Error(`pgswarm ${args.join(' ')}: ${stderr.trim() || stdout}`);
     return stdout.trim();
   }
 
-  /** Null when there is no such cluster, or nobody answers. */
+  /** Returns null if the cluster does not exist or the status command fails. */
   async status(cluster: string): Promise<Status | null> {
     const { code, stdout } = await this.#try(['status', cluster, '-o', 'json']);
     return code === 0 ? (JSON.parse(stdout) as Status) : null;
   }
 
-  /** Looks at the status until it is as wanted. */
+  /** Polls the status until `isReached` returns true. */
   async until(
     cluster: string,
     what: string,
@@ -87,13 +87,13 @@ export class Installation {
 
   async #install(): Promise<void> {
     const env = { ...this.#environment, PGSWARM_IMAGE: productImage };
-    // --resolve-image: the image is in the nodes and in no registry.
+    // The image is loaded on the nodes and cannot be resolved in a registry.
     const deploy = ['docker', 'stack', 'deploy', '--resolve-image', 'never', '-c', stackFile];
     await run([...deploy, stack], { env });
     await waitFor('the operator to run with its key', operatorMaxMs, () => this.#isInstalled());
   }
 
-  /** The operators restart once, when the leader has made the key. */
+  /** The operators restart once, after the leading operator creates the root key. */
   async #isInstalled(): Promise<true | undefined> {
     const format = '{{len .Spec.TaskTemplate.ContainerSpec.Secrets}} {{.UpdateStatus.State}}';
     const inspect = ['docker', 'service', 'inspect', '--format', format, operatorService];

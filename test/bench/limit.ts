@@ -1,6 +1,7 @@
 /**
- * The limit: a switchover of two plain servers, orchestrated by hand without any delay, on the same
- * machine with the same image and the same writer. Run alone: `ts-node test/bench/limit.ts -n 20`.
+ * Measures the lower bound for switchover time: a script switches over two plain servers without
+ * delays, using the same machine, image and writer. To run it separately, use `ts-node
+ * test/bench/limit.ts -n 20`.
  */
 import { Command, Option } from 'commander';
 import { listNodes, removeAll, ensureNetwork, resourceName } from '../lab/nodes';
@@ -14,14 +15,14 @@ import { summarise } from './statistics';
 import { table } from './table';
 import { type SwitchTimes } from './two-postmasters';
 
-/** One phase for each load, on one pair of servers. */
+/** Runs one phase for each load on the same pair of servers. */
 export async function measureLimit(
   place: Place,
   n: number,
   loads: readonly (LoadOptions | null)[],
 ): Promise<Phase<SwitchTimes>[]> {
   const pair = await HandMadePair.start(place);
-  const subject = { name: 'by hand', uri: pair.uri, switchOver: () => pair.switchOver() };
+  const subject = { name: 'baseline', uri: pair.uri, switchOver: () => pair.switchOver() };
   try {
     const phases: Phase<SwitchTimes>[] = [];
     for (const load of loads) phases.push(await runPhase(subject, { n, load, place }));
@@ -32,18 +33,18 @@ export async function measureLimit(
 }
 
 const parts: Readonly<Record<string, (change: Phase<SwitchTimes>['changes'][number]) => number>> = {
-  'write gap': ({ gapMs }) => gapMs,
+  'write downtime': ({ gapMs }) => gapMs,
   '– stop': ({ detail }) => detail.stopMs,
   '– replay of the shutdown checkpoint': ({ detail }) => detail.replayMs,
   '– promote until writable': ({ detail }) => detail.promoteMs,
-  '– first write elsewhere': ({ gapMs, detail: { stopMs, replayMs, promoteMs } }) =>
+  '– first write to the new primary': ({ gapMs, detail: { stopMs, replayMs, promoteMs } }) =>
     gapMs - stopMs - replayMs - promoteMs,
   'before: checkpoint': ({ detail }) => detail.checkpointMs,
   'before: lag': ({ detail }) => detail.lagMs,
   'after: old primary streams again': ({ detail }) => detail.rejoinMs,
 };
 
-/** Rows of the table that says where the time goes. */
+/** Returns the table rows that break down the switchover time. */
 export function limitRows(phases: readonly Phase<SwitchTimes>[]): string[][] {
   return phases.flatMap((phase) =>
     Object.entries(parts).map(([what, valueOf]) => {
@@ -66,8 +67,8 @@ async function main(): Promise<void> {
   const program = new Command('limit')
     .option('-n <count>', 'switchovers in each phase', Number, 20)
     .option('--lab <name>', 'use the network of this lab', 'limit')
-    .option('--clients <count>', 'of pgbench; 0 leaves that phase out', Number, 4)
-    .option('--scale <factor>', 'of pgbench', Number, 10)
+    .option('--clients <count>', 'pgbench clients; 0 skips the load phase', Number, 4)
+    .option('--scale <factor>', 'pgbench scale factor', Number, 10)
     .addOption(new Option('-o, --output <format>').choices(['table', 'json']).default('table'))
     .parse();
   const { n, lab, clients, scale, output } = program.opts<Options>();

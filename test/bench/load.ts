@@ -1,4 +1,4 @@
-/** pgbench without pause, in a container of the product image, over every change of primary. */
+/** Runs pgbench continuously in a container of the product image, across changes of primary. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { docker, dockerEnv, tryDocker, type Docker } from '../lab/docker';
@@ -15,7 +15,7 @@ export interface Place {
 
 export interface LoadOptions {
   readonly clients: number;
-  /** Of pgbench: 15 MB of tables each. */
+  /** The pgbench scale factor. Each unit adds 15 MB of data. */
   readonly scale: number;
 }
 
@@ -30,13 +30,13 @@ const container = `pgswarm-bench-load-${process.pid}`;
 const busyMaxMs = 60_000;
 const busyPollMs = 100;
 
-// A change of primary ends pgbench: it does not connect again by itself.
+// pgbench exits when the primary changes, because it does not reconnect.
 const forever = `while :; do
   pgbench --no-vacuum --client="$CLIENTS" --jobs=2 --time=3600 "$URI" > /dev/null 2>&1
   sleep 0.05
 done`;
 
-/** Makes pgbench's tables. */
+/** Creates the pgbench tables. */
 export async function prepareLoad(
   place: Place,
   uri: string,
@@ -46,7 +46,7 @@ export async function prepareLoad(
   await docker(place.daemon, [...runOn(place), place.image, '--', ...command]);
 }
 
-/** Starts the load; it goes on until it is stopped. */
+/** Starts the load, which continues until it is stopped. */
 export async function startLoad(place: Place, uri: string, options: LoadOptions): Promise<Load> {
   const environment = ['--env', `URI=${uri}`, '--env', `CLIENTS=${options.clients}`];
   const command = [place.image, '--', 'bash', '-c', forever];

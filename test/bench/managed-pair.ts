@@ -1,4 +1,4 @@
-/** A cluster under pgswarm, whose primary is moved the way a user moves it: by its file. */
+/** A pgswarm cluster that switches over by applying an edited cluster file, as a user would. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { load } from 'js-yaml';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type Status } from '../../src/core/status';
 import { type Installation } from './installation';
 
-/** What status says of a switchover. */
+/** The switchover result that `pgswarm status` reports. */
 export interface Reported {
   readonly writeGapMs: number | null;
 }
@@ -22,7 +22,7 @@ export class ManagedPair {
     this.cluster = (load(this.#text) as { metadata: { name: string } }).metadata.name;
   }
 
-  /** Applies the file as it is; resolves when every standby streams, with the time that it took. */
+  /** Applies the file, waits until all standbys are streaming and returns the elapsed time. */
   async create(): Promise<number> {
     const startedMs = performance.now();
     await this.#apply(this.#text);
@@ -30,15 +30,15 @@ export class ManagedPair {
     return performance.now() - startedMs;
   }
 
-  /** Follows the primary. */
+  /** Returns a URI that always connects to the current primary. */
   uri(): Promise<string> {
     return this.#installation.pgswarm('connect', this.cluster, '--with-password');
   }
 
   /**
-   * Declares the next server as the primary, and resolves when it is and the others stream.
-   * `isOver`: status is not asked before, because asking would take processor time from the
-   * switchover.
+   * Switches over to the next server and waits until the others are streaming. Status polling
+   * starts only after `isOver` resolves, so that it does not compete with the switchover for CPU
+   * time.
    */
   async switchOver(isOver: Promise<unknown>): Promise<Reported> {
     const before = await this.#installation.until(this.cluster, 'complete', isWhole);
@@ -53,14 +53,14 @@ export class ManagedPair {
     return { writeGapMs: after.lastChange?.writeGapMs ?? null };
   }
 
-  /** Kills the primary's container; resolves when its successor is declared, and the others stream again. */
+  /** Kills the primary's container, declares the new primary and waits for streaming to resume. */
   async killPrimary(isOver: Promise<unknown>): Promise<void> {
     const before = await this.#installation.until(this.cluster, 'complete', isWhole);
     await this.kill(before);
     await isOver;
     const after = await this.#installation.until(
       this.cluster,
-      'under another primary',
+      'running with a new primary',
       ({ term }) => term > before.term,
     );
     await this.#apply(withPrimary(this.#text, after.primary ?? ''));
@@ -70,7 +70,7 @@ export class ManagedPair {
   async kill({ primary, servers }: Status): Promise<void> {
     const node = servers.find(({ name }) => name === primary)?.node;
     if (node == null) throw new Error(`${this.cluster} has no primary on a node`);
-    // Its endpoint's name begins in the same way.
+    // The trailing dot excludes the endpoint container, whose name has the same prefix.
     const container = `$(docker ps -q -f 'name=pgswarm-${this.cluster}-${primary ?? ''}\\.')`;
     await this.#installation.lab.exec(node, ['sh', '-c', `docker kill ${container}`]);
   }
@@ -80,7 +80,7 @@ export class ManagedPair {
     await this.#installation.pgswarm('delete', this.cluster, '--volumes', '--yes');
   }
 
-  /** Leaves the cluster as the file says. */
+  /** Reapplies the original cluster file. */
   async restore(): Promise<void> {
     await this.#apply(this.#text);
   }
@@ -97,21 +97,21 @@ export class ManagedPair {
   }
 }
 
-/** The file with another primary, and all else as it was written. */
+/** Replaces the primary in a cluster file and preserves all other text. */
 export function withPrimary(text: string, server: string): string {
   const line = /^( {2}primary: *)\S+/m;
-  if (!line.test(text)) throw new Error('the file declares no primary on a line of its own');
+  if (!line.test(text)) throw new Error('could not find a `primary:` line in the cluster file');
   return text.replace(line, `$1${server}`);
 }
 
 function nextServer({ servers, primary }: Status): string {
   const index = servers.findIndex(({ name }) => name === primary);
   const next = servers[(index + 1) % servers.length];
-  if (next === undefined) throw new Error('a cluster without servers');
+  if (next === undefined) throw new Error('the cluster has no servers');
   return next.name;
 }
 
-/** `Degraded` may be a disk that the load would fill one day. */
+/** `Degraded` is accepted because the load can trigger a disk space forecast warning. */
 const isWhole = ({ phase, primary, declaredPrimary, servers }: Status): boolean =>
   (phase === 'Ready' || phase === 'Degraded') &&
   primary === declaredPrimary &&

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:peers`: how long writes stop in a switchover, and when the primary is lost, under pgswarm,
- * under Patroni and repmgr with their defaults, and by hand, all on the same machine in the same run.
+ * `npm run bench:peers`: measures write downtime during switchovers and failovers. It compares
+ * pgswarm with Patroni and repmgr (at their defaults) and a scripted baseline in a single run.
  */
 import { Command, Option } from 'commander';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ interface Options {
   readonly only: readonly string[];
 }
 
-/** A primary that can be moved, and lost. */
+/** A cluster that supports switchovers and simulated primary failures. */
 interface Pair {
   readonly uri: string;
   readonly switchOver: (isOver: Promise<unknown>) => Promise<unknown>;
@@ -79,20 +79,27 @@ const names = Object.keys(subjects);
 
 const program = new Command('bench:peers')
   .requiredOption('--lab <name>', 'use this lab, with its operator, and leave it up')
-  .option('-n <count>', 'switchovers of each', Number, 6)
-  .option('--lost <count>', 'lost primaries of each', Number, 3)
-  .option('--clients <count>', 'of pgbench, for as many switchovers under load; 0: none', Number, 4)
-  .addOption(new Option('--only <names...>', 'these only').choices(names).default(names));
+  .option('-n <count>', 'switchovers per tool', Number, 6)
+  .option('--lost <count>', 'primary failures per tool', Number, 3)
+  .option(
+    '--clients <count>',
+    'pgbench clients for the switchovers under load; 0 skips them',
+    Number,
+    4,
+  )
+  .addOption(
+    new Option('--only <names...>', 'measure only these tools').choices(names).default(names),
+  );
 
-/** What was measured is shown even when something ends it. */
+/** Prints the results collected so far even if the benchmark fails. */
 async function main(options: Options): Promise<void> {
   const rows: string[][] = [];
   try {
     await measure(options, rows);
   } finally {
-    // Of one kind beside each other.
+    // Group the rows by scenario.
     rows.sort(([one = ''], [other = '']) => one.localeCompare(other));
-    console.log(table(['write gap in ms', 'under', 'n', 'median', 'min', 'max', 'lost'], rows));
+    console.log(table(['write downtime, ms', 'under', 'n', 'median', 'min', 'max', 'lost'], rows));
   }
 }
 

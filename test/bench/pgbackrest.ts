@@ -1,4 +1,4 @@
-/** pgBackRest's `archive-push`, to be held against: where it is installed, beside PostgreSQL. */
+/** Runs pgBackRest's `archive-push` for comparison, if pgBackRest and PostgreSQL are installed. */
 import { execFile } from 'node:child_process';
 import { chmod, chown, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ export class PgBackRest {
     this.#place = place;
   }
 
-  /** null where it, or PostgreSQL, is not installed. It needs a data directory for its stanza. */
+  /** Creates the data directory that a stanza needs. Returns null if either program is missing. */
   static async prepare(place: string): Promise<PgBackRest | null> {
     const binDirectory = findBinDirectory();
     const identity = runAs();
@@ -36,7 +36,7 @@ export class PgBackRest {
     return new PgBackRest(place);
   }
 
-  /** An empty repository. */
+  /** Creates an empty repository. */
   async begin(): Promise<void> {
     await this.end();
     await run('pgbackrest', [...this.#options, '--no-online', 'stanza-create']);
@@ -50,7 +50,7 @@ export class PgBackRest {
     }
   }
 
-  /** One segment after the other, as `archive_command` is called without `archive-async`. */
+  /** Returns the command that archives a single segment, without `archive-async`. */
   command(compression: Compression, name: string): readonly string[] {
     const path = join(this.#place, 'pg_wal', name);
     const given = [

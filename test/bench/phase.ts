@@ -1,22 +1,22 @@
-/** One phase of a benchmark: a writer, perhaps a load, and switchovers one after the other. */
+/** Runs one benchmark phase: a series of switchovers with a writer and an optional load. */
 import { note } from '../lab/progress';
 import { Writer } from '../support/writer';
 import { prepareLoad, startLoad, type Load, type LoadOptions, type Place } from './load';
 
-/** Something with a primary that can be moved. */
+/** A cluster under test that supports switchovers. */
 export interface Subject<T> {
   readonly name: string;
-  /** Follows the primary. */
+  /** A URI that always connects to the current primary. */
   readonly uri: string;
   /**
-   * Moves the primary, and resolves when all is as healthy as before, with what it knows of it.
-   * `isOver` resolves with the first write that the new primary acknowledges.
+   * Performs a switchover and resolves with its details once the cluster is healthy again. `isOver`
+   * resolves when the new primary acknowledges its first write.
    */
   readonly switchOver: (isOver: Promise<unknown>) => Promise<T>;
 }
 
 export interface PhaseOptions {
-  /** How many switchovers. */
+  /** The number of switchovers. */
   readonly n: number;
   readonly load: LoadOptions | null;
   readonly place: Place;
@@ -27,19 +27,19 @@ export interface Phase<T> {
   readonly load: LoadOptions | null;
   readonly changes: readonly Change<T>[];
   readonly acknowledged: number;
-  /** Writes whose connection was lost before the answer. */
+  /** The number of writes whose connection was lost before the response arrived. */
   readonly unknown: number;
-  /** Acknowledged writes that are not there: must be none. */
+  /** The number of acknowledged writes that are missing. This must be zero. */
   readonly lost: number;
 }
 
 export interface Change<T> {
-  /** Longest time between two acknowledged writes, until the new primary acknowledges its first. */
+  /** The longest interval between acknowledged writes, up to the first write on the new primary. */
   readonly gapMs: number;
   readonly detail: T;
 }
 
-/** So many writes are acknowledged before each switchover, and after the last one. */
+/** The number of writes to wait for before each switchover and after the last switchover. */
 const settleWrites = 200;
 
 export async function runPhase<T>(subject: Subject<T>, options: PhaseOptions): Promise<Phase<T>> {
@@ -79,4 +79,4 @@ async function measureChange<T>(subject: Subject<T>, writer: Writer): Promise<Ch
 }
 
 const describe = (changes: readonly Change<unknown>[]): string =>
-  `write gap ${changes.at(-1)?.gapMs.toFixed(0) ?? ''} ms (${changes.length})`;
+  `write downtime ${changes.at(-1)?.gapMs.toFixed(0) ?? ''} ms (${changes.length})`;

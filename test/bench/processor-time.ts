@@ -1,4 +1,4 @@
-/** Which programs of this machine use its processors, in short steps; read from /proc. */
+/** Samples the CPU time of all local processes from /proc at short intervals. */
 import { readdirSync, readFileSync } from 'node:fs';
 
 interface Step {
@@ -7,7 +7,7 @@ interface Step {
 }
 
 const EVERY_MS = 100;
-/** Linux counts in hundredths of a second. */
+/** Linux reports CPU time in hundredths of a second. */
 const TICK_MS = 10;
 
 export class ProcessorTime {
@@ -25,7 +25,10 @@ export class ProcessorTime {
     clearInterval(this.#timer);
   }
 
-  /** By program; wall-clock times. Of one that has begun and ended within a step nothing is known. */
+  /**
+   * Returns the CPU time per program between two wall-clock times. Processes that start and exit
+   * between two samples are missed.
+   */
   between(fromMs: number, toMs: number): ReadonlyMap<string, number> {
     const sum = new Map<string, number>();
     for (const { atMs, used } of this.#steps) {
@@ -59,7 +62,7 @@ export class ProcessorTime {
 
 const ALL = 'all';
 
-/** By process id; `all`: of the whole machine. */
+/** Returns the CPU ticks by process ID. The key `all` holds the total for the machine. */
 function ticks(): ReadonlyMap<string, number> {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
   const each = pids.flatMap((pid): [string, number][] => {
@@ -86,7 +89,7 @@ function read(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    // It has ended.
+    // The process has exited.
     return '';
   }
 }

@@ -1,10 +1,10 @@
-/** The results of the switchover benchmark as tables. */
+/** Formats the results of the switchover benchmark as tables. */
 import { type Phase } from './phase';
 import { gapSummary, loadName, ratio, reportedSummary, targets, type Results } from './results';
 import { type Summary } from './statistics';
 import { table } from './table';
 
-const gapHead = ['write gap in ms', 'load', 'n', 'median', 'min', 'max', '× limit', 'lost'];
+const gapHead = ['write downtime, ms', 'load', 'n', 'median', 'min', 'max', '× baseline', 'lost'];
 
 export function report(results: Results): string {
   const gaps = results.pgswarm.flatMap((phase, index) => gapRows(phase, results.limit[index]));
@@ -25,7 +25,7 @@ export function report(results: Results): string {
 function gapRows(phase: Results['pgswarm'][number], limit: Phase<unknown> | undefined): string[][] {
   const load = loadName(phase.load);
   return [
-    ['by hand: the limit', load, ...columns(gapSummary(limit)), '', String(limit?.lost ?? '–')],
+    ['baseline', load, ...columns(gapSummary(limit)), '', String(limit?.lost ?? '–')],
     [
       ...['pgswarm', load, ...columns(gapSummary(phase))],
       ...[ratio(phase, limit)?.toFixed(2) ?? '–', String(phase.lost)],
@@ -46,6 +46,6 @@ function writesLine(phases: readonly Phase<unknown>[]): string {
   return (
     `${sum(({ acknowledged }) => acknowledged)} writes acknowledged, ` +
     `${sum(({ lost }) => lost)} of them lost; ` +
-    `${sum(({ unknown }) => unknown)} more lost their connection before the answer.`
+    `${sum(({ unknown }) => unknown)} more lost their connection before the response.`
   );
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:restore`: how long a database takes to come back from a base backup and the WAL
- * behind it, against the same tools by hand on the same files: unpack, and PostgreSQL with a
- * `restore_command` that decompresses. Both end with a server that has replayed everything, was promoted, and is shut down.
+ * `npm run bench:restore`: measures the time to restore a base backup and replay the subsequent
+ * WAL. The baseline unpacks the same files with a script and runs PostgreSQL with a decompressing
+ * `restore_command`. Both measurements end after replay, promotion and shutdown.
  */
 import { execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -49,16 +49,20 @@ const order: BackupOrder = {
 
 const program = new Command('bench:restore')
   .option('-m, --megabytes <count>', 'size of the database', Number, 2048)
-  .option('-s, --segments <count>', 'segments of WAL behind the backup', Number, 200)
+  .option('-s, --segments <count>', 'WAL segments to write after the backup', Number, 200)
   .option('-r, --rounds <count>', 'restores of each kind, interleaved', Number, 3)
-  .option('-d, --directory <path>', 'where there is room for four times of it', tmpdir());
+  .option(
+    '-d, --directory <path>',
+    'working directory, with disk space for four times the data',
+    tmpdir(),
+  );
 
 const run = promisify(execFile);
 const isFilled = ({ volume }: Report): boolean => volume.kind === 'tagged';
 
 async function main({ megabytes, segments, rounds, directory }: Options): Promise<void> {
   const binDirectory = findBinDirectory();
-  if (binDirectory === null) throw new Error('no PostgreSQL below /usr/lib/postgresql');
+  if (binDirectory === null) throw new Error('could not find PostgreSQL in /usr/lib/postgresql');
   const root = mkdtempSync(join(directory, 'pgswarm-bench-'));
   chmodSync(root, 0o755);
   const orders = new FakeLeader('orders', randomBytes(32), settings);
@@ -75,7 +79,7 @@ async function main({ megabytes, segments, rounds, directory }: Options): Promis
     const place = { root, binDirectory, archive: join(source.home, 'archive', system) };
     const [hand, own]: [number[], number[]] = [[], []];
     for (let round = 0; round < rounds; round += 1) {
-      hand.push(await step('by hand', () => restoreByHand(place)));
+      hand.push(await step('baseline', () => restoreByHand(place)));
       const to = { root: join(root, 'copies'), cluster: 'copies', server: `pg${round}` };
       const copy = { ...to, key: copies.key, leaderPort: copiesPort, binDirectory };
       own.push(await step('pgswarm', () => restore(new InstanceProcess(copy), copies, place)));
@@ -112,7 +116,7 @@ async function takeBackup(orders: FakeLeader): Promise<void> {
   await orders.until('pg1', isDone, patienceMs);
 }
 
-/** Rows here and there: full pages after a checkpoint, as a busy server writes them. */
+/** Updates scattered rows to generate full-page writes, as on a busy server. */
 async function write(source: InstanceProcess, segments: number): Promise<void> {
   const begun = await source.sql('select pg_current_wal_lsn()');
   const bytes = `pg_current_wal_lsn() - '${begun}'::pg_lsn`;
@@ -128,7 +132,7 @@ async function write(source: InstanceProcess, segments: number): Promise<void> {
   while ((await source.sql(isArchived)) !== 't') await source.sql('select pg_sleep(0.5)');
 }
 
-/** Milliseconds. */
+/** Returns the duration of a pgswarm restore in milliseconds. */
 async function restore(
   copy: InstanceProcess,
   copies: FakeLeader,
@@ -149,7 +153,7 @@ async function restore(
   return tookMs;
 }
 
-/** Milliseconds. */
+/** Returns the duration of the baseline restore in milliseconds. */
 async function restoreByHand({ root, binDirectory, archive }: Place): Promise<number> {
   const data = join(root, 'hand', 'data');
   mkdirSync(data, { mode: 0o700 });
@@ -196,8 +200,8 @@ function report(hand: readonly number[], own: readonly number[]): string {
     const figures = [median, min, max].map((ms) => (ms / 1000).toFixed(1));
     return [name, String(n), ...figures, (median / limit).toFixed(2)];
   };
-  const head = ['restore', 'n', 'median, s', 'min', 'max', '× by hand'];
-  return table(head, [row('by hand', hand), row('pgswarm', own)]);
+  const head = ['restore', 'n', 'median, s', 'min', 'max', '× baseline'];
+  return table(head, [row('baseline', hand), row('pgswarm', own)]);
 }
 
 const sinceMs = performance.now();

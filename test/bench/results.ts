@@ -1,4 +1,4 @@
-/** What the switchover benchmark found, against its targets. */
+/** Compares the results of the switchover benchmark with its targets. */
 import { type Idle, type Program } from './idle';
 import { type Reported } from './managed-pair';
 import { type Phase } from './phase';
@@ -8,7 +8,7 @@ import { type SwitchTimes } from './two-postmasters';
 export interface Results {
   readonly limit: readonly Phase<SwitchTimes>[];
   readonly pgswarm: readonly Phase<Reported>[];
-  /** Null when the cluster was there before. */
+  /** Null if the cluster already existed. */
   readonly newPairMs: number | null;
   readonly idle: readonly Idle[];
 }
@@ -28,13 +28,13 @@ const processorPercentMax = 1;
 
 export const targets = (results: Results): Target[] => [
   ...results.pgswarm.map((phase, index) => ({
-    what: `switchover, ${loadName(phase.load)}: median write gap`,
+    what: `switchover, ${loadName(phase.load)}: median write downtime`,
     value: ratio(phase, results.limit[index]),
-    unit: '× limit',
+    unit: '× baseline',
     max: ratioMax,
   })),
   {
-    what: 'apply of a new pair until both stream',
+    what: 'new two-server cluster: time until streaming',
     value: results.newPairMs === null ? null : results.newPairMs / 1000,
     unit: 's',
     max: newPairSecondsMax,
@@ -42,7 +42,7 @@ export const targets = (results: Results): Target[] => [
   ...(['operator', 'instance'] as const).flatMap((program) => idleTargets(program, results.idle)),
 ];
 
-/** The worst process counts: the operator that leads, the instance that is primary. */
+/** Reports the maximum, which comes from the leading operator or the primary's instance manager. */
 function idleTargets(program: Program, idle: readonly Idle[]): Target[] {
   const mine = idle.filter((each) => each.program === program);
   const name = program === 'operator' ? 'operator' : 'instance manager';
@@ -54,24 +54,24 @@ function idleTargets(program: Program, idle: readonly Idle[]): Target[] {
       value: most(({ residentMb }) => residentMb),
     },
     {
-      ...{ what: `${name}, idle: processor`, unit: '% of a core', max: processorPercentMax },
+      ...{ what: `${name}, idle: CPU`, unit: '% of a core', max: processorPercentMax },
       value: most(({ processorPercent }) => processorPercent),
     },
   ];
 }
 
-/** How many acknowledged writes are lost; every phase counts. */
+/** Counts the acknowledged writes that were lost in any phase. */
 export const lostWrites = ({ limit, pgswarm }: Results): number =>
   [...limit, ...pgswarm].reduce((sum, { lost }) => sum + lost, 0);
 
 export const gapSummary = (phase: Phase<unknown> | undefined): Summary | null =>
   summarise(phase?.changes.map(({ gapMs }) => gapMs) ?? []);
 
-/** The gaps that status reports, as far as it knows them. */
+/** Summarizes the write downtimes that `pgswarm status` reported. */
 export const reportedSummary = ({ changes }: Phase<Reported>): Summary | null =>
   summarise(changes.flatMap(({ detail: { writeGapMs } }) => writeGapMs ?? []));
 
-/** Between the medians; null when one is missing. */
+/** Returns the ratio of the medians, or null if either is missing. */
 export function ratio(phase: Phase<unknown>, limit: Phase<unknown> | undefined): number | null {
   const [own, best] = [gapSummary(phase), gapSummary(limit)];
   return own === null || best === null ? null : own.median / best.median;

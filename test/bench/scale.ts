@@ -1,6 +1,6 @@
 /**
- * `npm run bench:scale`: what one operator takes for many clusters. The operator is the real program,
- * Docker is a stand-in, and the servers are real hearts that beat for no PostgreSQL.
+ * `npm run bench:scale`: measures one operator's resource use with many clusters. It runs the real
+ * operator against a fake Docker API and servers that send real heartbeats without PostgreSQL.
  */
 import { type ChildProcess } from 'node:child_process';
 import { Command } from 'commander';
@@ -20,7 +20,7 @@ interface Options {
 }
 
 const DOCKER_SOCKET = '/run/docker.sock';
-/** An operator that has not decided on all of its clusters by then never will. */
+/** The timeout for the operator's first decision on all clusters. */
 const START_MAX_MS = 120_000;
 
 async function measure(clusters: number, options: Options): Promise<Figures> {
@@ -53,7 +53,7 @@ async function measure(clusters: number, options: Options): Promise<Figures> {
     }
     return { clusters, startMs, baseline, steady, rounds };
   } finally {
-    // The servers first: whose leader has gone looks for another one.
+    // Stop the servers first, because they would otherwise search for a new leading operator.
     for (const child of children) await programs.end(child);
     docker.close();
   }
@@ -62,7 +62,7 @@ async function measure(clusters: number, options: Options): Promise<Figures> {
 const profiling = (folder: string | undefined): readonly string[] =>
   folder === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${folder}`];
 
-/** A node has changed: every cluster looks at everything, and decides again. */
+/** Announces a node change, which makes the operator observe and reconcile every cluster. */
 async function fullRound(operator: ChildProcess, docker: DockerStandIn): Promise<FullRound> {
   const armed = programs.word(operator);
   operator.send('count from now');
@@ -76,10 +76,15 @@ async function fullRound(operator: ChildProcess, docker: DockerStandIn): Promise
 
 async function main(): Promise<void> {
   const options = new Command('bench:scale')
-    .option('-n <counts>', 'of clusters', (text) => text.split(',').map(Number), [1, 10, 100, 500])
-    .option('--seconds <count>', 'how long to watch each time', Number, 20)
-    .option('--rounds <count>', 'how often', Number, 3)
-    .option('--profile <folder>', "of the operator's processor time, for Chromium's DevTools")
+    .option(
+      '-n <counts>',
+      'comma-separated cluster counts',
+      (text) => text.split(',').map(Number),
+      [1, 10, 100, 500],
+    )
+    .option('--seconds <count>', 'duration of each measurement', Number, 20)
+    .option('--rounds <count>', 'number of measurements', Number, 3)
+    .option('--profile <folder>', 'write a CPU profile of the operator for Chromium DevTools')
     .parse()
     .opts<Options>();
   const alone = runAlone();

@@ -1,4 +1,4 @@
-/** The statistics of all benchmarks: the median and the extremes, and no mean, which one outlier moves. */
+/** Benchmarks report the median, minimum and maximum. The mean is too sensitive to outliers. */
 
 export interface Summary {
   readonly n: number;

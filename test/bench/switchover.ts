@@ -1,6 +1,6 @@
 /**
- * `npm run bench:switchover`: how long writes stop in a switchover by pgswarm, against the limit
- * that a switchover by hand reaches in the same run; and what pgswarm takes while nothing happens.
+ * `npm run bench:switchover`: compares the write downtime of a pgswarm switchover with a scripted
+ * baseline in the same run. It also measures pgswarm's idle resource use.
  */
 import { Command, Option } from 'commander';
 import { join } from 'node:path';
@@ -34,15 +34,15 @@ const ownLab = 'bench';
 const program = new Command('bench:switchover')
   .option('--lab <name>', 'use this lab, with its operator, and leave it up')
   .option('-n <count>', 'switchovers in each phase', Number, 20)
-  .option('-f, --file <file>', 'the cluster', join(repository, 'examples/pair.yaml'))
+  .option('-f, --file <file>', 'cluster file', join(repository, 'examples/pair.yaml'))
   .option('--keep', `leave the lab "${ownLab}" up`)
   .addOption(
-    new Option('--image <how>', 'the product image of the own lab')
+    new Option('--image <how>', 'the product image, unless --lab is given')
       .choices(['build', 'existing'])
       .default('build'),
   )
-  .option('--clients <count>', 'of pgbench; 0 leaves that phase out', Number, 4)
-  .option('--scale <factor>', 'of pgbench: 15 MB each', Number, 10)
+  .option('--clients <count>', 'pgbench clients; 0 skips the load phase', Number, 4)
+  .option('--scale <factor>', 'pgbench scale factor, in units of 15 MB', Number, 10)
   .option('--idle <seconds>', 'how long to watch the idle processes', Number, 30)
   .addOption(new Option('-o, --output <format>').choices(['table', 'json']).default('table'));
 
@@ -65,17 +65,17 @@ async function measure(installation: Installation, options: Options): Promise<Re
   const { clients, scale } = options;
   const pair = new ManagedPair(installation, options.file);
   const isNew = (await installation.status(pair.cluster)) === null;
-  const newPairMs = isNew ? await step('making a new pair', () => pair.create()) : null;
+  const newPairMs = isNew ? await step('creating a two-server cluster', () => pair.create()) : null;
   const idle = await step(`watching idle processes for ${seconds(options.idle * 1000)}`, () =>
     measureIdle(installation.lab, options.idle),
   );
   const limit: Phase<SwitchTimes>[] = [];
   const pgswarm: Phase<Reported>[] = [];
   for (const load of clients === 0 ? [null] : [null, { clients, scale }]) {
-    // One after the other: what else the machine does is most likely the same for both.
+    // Measure both back to back, so that they see similar background load.
     const { place } = installation;
     limit.push(
-      ...(await step(`the limit, ${loadName(load)}`, () => measureLimit(place, options.n, [load]))),
+      ...(await step(`baseline, ${loadName(load)}`, () => measureLimit(place, options.n, [load]))),
     );
     pgswarm.push(
       await step(`pgswarm, ${loadName(load)}`, () =>

@@ -1,4 +1,4 @@
-/** Tables as people read them. */
+/** Formats tables for the terminal. */
 import Table from 'cli-table3';
 
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

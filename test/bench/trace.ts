@@ -1,7 +1,7 @@
 /**
- * `npm run trace:switchover`: where the time of one switchover goes. What the operators, the servers and
- * PostgreSQL log, and which programs used the processors, between the last write to the old primary and the
- * first to the new one.
+ * `npm run trace:switchover`: breaks down the duration of one switchover. It shows the operator,
+ * server and PostgreSQL logs and the CPU use per program, from the last write on the old primary to
+ * the first write on the new primary.
  */
 import { Command } from 'commander';
 import { join } from 'node:path';
@@ -33,17 +33,22 @@ interface Line {
 const SETTLED_WRITES = 200;
 const SETTLED_ROWS = 20;
 const TABLE = 'pgswarm_trace';
-/** Between two rows of a client: they are not to take all processors. */
+/** Clients pause between inserts so that they do not saturate the CPUs. */
 const PAUSE_MS = 50;
 const WIDTH_MAX = 140;
 const SHOWN_FROM_MS = 20;
 
 const program = new Command('trace:switchover')
-  .requiredOption('--lab <name>', 'a lab that is up, with its operator')
-  .option('-f, --file <file>', 'the cluster', join(repository, 'examples/pair.yaml'))
-  .option('--before <ms>', 'shown before the last write to the old primary', Number, 300)
-  .option('--after <ms>', 'shown after the first write to the new primary', Number, 300)
-  .option('--clients <count>', 'of the endpoint, which the file must have then', Number, 0);
+  .requiredOption('--lab <name>', 'a running lab with the operator installed')
+  .option('-f, --file <file>', 'cluster file', join(repository, 'examples/pair.yaml'))
+  .option('--before <ms>', 'time to show before the last write to the old primary', Number, 300)
+  .option('--after <ms>', 'time to show after the first write to the new primary', Number, 300)
+  .option(
+    '--clients <count>',
+    'number of endpoint clients; requires an endpoint in the cluster file',
+    Number,
+    0,
+  );
 
 async function main({ lab, file, before, after, clients: count }: Options): Promise<void> {
   await serveThisFirst();
@@ -67,7 +72,7 @@ async function main({ lab, file, before, after, clients: count }: Options): Prom
   await writer.waitForWrites(SETTLED_WRITES);
   const sinceMs = writer.now();
   const time = new ProcessorTime();
-  // Nothing is asked before: starting a program would hold up the clients, which are in this one.
+  // Delay status polling, because spawning the CLI would stall the clients in this process.
   const isOver = writer
     .waitForOtherServer(writer.server)
     .then(async () => await Promise.all(clients.map(async (each) => await each.untilWritten(2))));
@@ -95,7 +100,7 @@ async function main({ lab, file, before, after, clients: count }: Options): Prom
     .map((name) => [name, ...spans.map((span) => (span.get(name) ?? 0).toFixed(0))])
     .filter(([, ...values]) => values.some((ms) => Number(ms) >= SHOWN_FROM_MS))
     .toSorted((a, b) => Number(b[2]) - Number(a[2]));
-  console.log(table(['processor time, ms', 'before', 'during', 'after'], rows));
+  console.log(table(['CPU time, ms', 'before', 'during', 'after'], rows));
   await pair.restore();
 }
 
@@ -111,11 +116,11 @@ const writesOf = ({ fromMs, toMs, durationMs }: Gap): readonly Line[] => [
 function waitOf(client: PlainClient, { fromMs }: Gap): readonly Line[] {
   const longest = client.longestWait(fromMs);
   if (longest === null) return [];
-  const what = `a client of the endpoint has its answer, after ${longest.waitMs.toFixed(0)} ms`;
+  const what = `an endpoint client received a response after ${longest.waitMs.toFixed(0)} ms`;
   return [{ atMs: clock(longest.atMs), who: 'client', what }];
 }
 
-/** All containers of a lab have this machine's clock. */
+/** All containers in a lab share the host's clock. */
 const clock = (ms: number): number => performance.timeOrigin + ms;
 
 async function logged(
@@ -142,7 +147,7 @@ async function logged(
   return lines.flat();
 }
 
-/** What is always there, or said by the first column. */
+/** These log fields appear on every line or are already shown in a separate column. */
 const LEFT_OUT = ['level', 'timestamp', 'cluster', 'component', 'server', 'node', 'message', 'pid'];
 
 function lineOf(who: string, text: string): readonly Line[] {

@@ -1,10 +1,10 @@
 /**
- * Runs inside a container: two PostgreSQL servers that stream to each other, as children of this
- * process; a switchover, a crash or a split brain, by hand with nothing in its way. Reads one command per line and answers
- * each with one line of JSON. It ends with its input, and takes both servers with it.
+ * Runs a primary and a standby as child processes inside a container, and performs switchovers,
+ * crashes or split-brain without any delays. It reads one command per line and responds with one
+ * line of JSON. At the end of its input, it stops both servers and exits.
  *
- * One self-contained file: it is compiled and handed to `node -e`. From the image it takes only
- * Node, node-pg and PostgreSQL.
+ * This file must be self-contained, because it is compiled and passed to `node -e`. It needs only
+ * Node.js, node-postgres and PostgreSQL from the image.
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,29 +14,29 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
 
-/** Where the time of one switchover went. */
+/** The duration of each step of a switchover. */
 export interface SwitchTimes {
   readonly to: number;
   readonly checkpointMs: number;
-  /** Until the target had replayed what the primary had written before. */
+  /** The time for the target to replay the primary's earlier writes. */
   readonly lagMs: number;
-  /** From the signal until the postmaster was gone. */
+  /** The time from the shutdown signal until the postmaster exited. */
   readonly stopMs: number;
-  /** Until the target had replayed the shutdown checkpoint. */
+  /** The time for the target to replay the shutdown checkpoint. */
   readonly replayMs: number;
-  /** From the signal until `pg_is_in_recovery()` was false. */
+  /** The time from the promotion signal until `pg_is_in_recovery()` returned false. */
   readonly promoteMs: number;
-  /** From the start of the old primary as a standby until it streamed. */
+  /** The time for the old primary to start as a standby and begin streaming. */
   readonly rejoinMs: number;
 }
 
-/** Where the time of one crash went. */
+/** The duration of each step of the recovery from a crash. */
 export interface CrashTimes {
-  /** Until every process of the primary was gone. */
+  /** The time for all of the primary's processes to exit. */
   readonly killMs: number;
-  /** Until it, or the other one, accepted writes. */
+  /** The time until either server accepted writes. */
   readonly readyMs: number;
-  /** Until both streamed again. */
+  /** The time until replication resumed. */
   readonly rejoinMs: number;
 }
 
@@ -63,8 +63,10 @@ const second: Server = { port: 5433, directory: `${root}/second`, child: null, a
 let primary = first;
 let standby = second;
 
-/** The settings that pgswarm gives to its servers too, as far as they matter for a switchover. */
-/** With an archive that costs nothing: a stop begins a new segment, a promotion ends one. */
+/**
+ * Mirrors the pgswarm settings that affect a switchover. The archive command does nothing, but
+ * enabling it still makes shutdown and promotion switch WAL segments.
+ */
 const settings = (server: Server, other: Server): string => `
 archive_mode = ${archiveMode}
 archive_command = 'true'
@@ -131,7 +133,7 @@ async function switchOver(): Promise<SwitchTimes> {
   return { to: next.port, checkpointMs, lagMs, stopMs, replayMs, promoteMs, rejoinMs };
 }
 
-/** The primary is killed with all its processes, and started again at once. */
+/** Kills all of the primary's processes and restarts the primary immediately. */
 async function crashAndRestart(): Promise<CrashTimes> {
   const clock = stopwatch();
   await kill(primary);
@@ -142,7 +144,7 @@ async function crashAndRestart(): Promise<CrashTimes> {
   return { killMs, readyMs, rejoinMs: clock() };
 }
 
-/** The primary is killed with all its processes, and the standby promoted at once. */
+/** Kills all of the primary's processes and promotes the standby immediately. */
 async function crashAndPromote(): Promise<CrashTimes> {
   const [old, next] = [primary, standby];
   const clock = stopwatch();
@@ -153,14 +155,14 @@ async function crashAndPromote(): Promise<CrashTimes> {
   await rewind(old, next);
   await start(old);
   await streaming(next);
-  // pg_rewind takes the slots away, and the next crash is of the other one.
+  // pg_rewind removes replication slots, but this server needs its slot after the next crash.
   await adminOf(old).query(`select pg_create_physical_replication_slot('${slot}')
     where not exists (select from pg_replication_slots)`);
   [primary, standby] = [next, old];
   return { killMs, readyMs, rejoinMs: clock() };
 }
 
-/** What must never happen: both accept writes. Who follows the primary is sent to the new one. */
+/** Causes split-brain, and forces clients that follow the primary onto the new primary. */
 async function split(): Promise<void> {
   await promote(standby);
   const old = adminOf(primary);
@@ -169,7 +171,7 @@ async function split(): Promise<void> {
     where application_name = 'writer'`);
 }
 
-/** Backends outlive their postmaster, and nothing can be started while they do. */
+/** Also kills the backends, which would otherwise outlive the postmaster and prevent a restart. */
 async function kill(server: Server): Promise<void> {
   const { child } = server;
   if (child?.pid === undefined) return;
@@ -192,7 +194,7 @@ function endAtOnce(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }
 
@@ -201,7 +203,7 @@ async function isRunning(pid: number): Promise<boolean> {
   return stat !== null && !/\) Z /.test(stat);
 }
 
-/** What the old primary has written beyond the promotion is undone, its own settings come back. */
+/** Discards the old primary's writes after the promotion point and restores its settings. */
 async function rewind(old: Server, next: Server): Promise<void> {
   const source = `host=/tmp port=${next.port} user=postgres dbname=postgres`;
   await runFile('pg_rewind', ['-D', old.directory, '--source-server', source, '--no-sync']);
@@ -219,11 +221,11 @@ async function start(server: Server): Promise<void> {
     return lines[0] === String(child.pid) && lines[7]?.trim() === 'ready';
   });
   server.admin = new Client({ host: '/tmp', port: server.port, user: 'postgres' });
-  server.admin.on('error', () => undefined); // The stop ends it.
+  server.admin.on('error', () => undefined); // A shutdown closes this connection.
   await server.admin.connect();
 }
 
-/** A fast stop; over when the kernel says so, and not when a poll notices. */
+/** Performs a fast shutdown. Waiting for the exit event avoids polling delays. */
 async function stop(server: Server): Promise<void> {
   const { child } = server;
   if (child === null) return;
@@ -234,7 +236,7 @@ async function stop(server: Server): Promise<void> {
   server.admin = null;
 }
 
-/** As `pg_ctl promote` does, without its wait. */
+/** Promotes the server like `pg_ctl promote`, but polls more frequently. */
 async function promote(server: Server): Promise<void> {
   await writeFile(`${server.directory}/promote`, '');
   server.child?.kill('SIGUSR1');
@@ -246,7 +248,7 @@ async function promote(server: Server): Promise<void> {
   });
 }
 
-/** Until a standby streams from this server and has everything that was written so far. */
+/** Waits until a standby has caught up and is streaming from this server. */
 async function streaming(server: Server): Promise<void> {
   const query = `select from pg_stat_replication where state = 'streaming'`;
   await probe(async () => (await adminOf(server).query(query)).rowCount === 1);
@@ -271,19 +273,19 @@ async function lsn(server: Server, expression: string): Promise<bigint> {
 }
 
 function adminOf(server: Server): Client {
-  if (server.admin === null) throw new Error(`the server on ${server.port} does not run`);
+  if (server.admin === null) throw new Error(`the server on port ${server.port} is not running`);
   return server.admin;
 }
 
 async function probe(isDone: () => Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + patienceMs;
   while (!(await isDone())) {
-    if (performance.now() > deadlineMs) throw new Error('waited too long');
+    if (performance.now() > deadlineMs) throw new Error('timed out waiting for the server');
     await sleep(probeMs);
   }
 }
 
-/** Each call returns the time since the one before. */
+/** Returns a function that reports the time since its previous call. */
 function stopwatch(): () => number {
   let lastMs = performance.now();
   return () => {

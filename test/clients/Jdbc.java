@@ -4,7 +4,7 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Jdbc.java CLIENT URI TABLE: as node.mjs, with JDBC. */
+/** Jdbc.java CLIENT URI TABLE: the JDBC equivalent of node.mjs. */
 class Jdbc {
   public static void main(String[] arguments) throws Exception {
     List<Integer> acknowledged = new ArrayList<>();

@@ -1,6 +1,6 @@
 /**
- * `npm run clients -- --lab NAME`: usual clients write through the endpoint of a cluster, each with the
- * plain address and as its own manual says, while the primary is moved and then killed.
+ * `npm run clients -- --lab NAME`: tests common client libraries during a switchover and a primary
+ * failure. Each writes through the endpoint with a plain URI and its documented configuration.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { text } from 'node:stream/consumers';
@@ -33,19 +33,19 @@ const DRIVER = '/usr/share/java/postgresql.jar';
 const TABLE = 'pgswarm_clients';
 const NODE = ['node-postgres', 'postgres.js', 'Knex', 'Sequelize', 'TypeORM', 'Drizzle', 'Prisma'];
 const PYTHON = ['psycopg', 'psycopg2', 'SQLAlchemy', 'asyncpg'];
-/** Commits wait for the standby: none that was acknowledged may be lost with the primary. */
+/** Replication is synchronous, so a failover must not lose any acknowledged commit. */
 const SETTINGS = `  endpoint: { pooling: transaction }
   replication: { synchronous: { number: 1 } }
 `;
-/** Everybody writes for so long before and after each change. */
+/** The time for which all clients write before and after each change of primary. */
 const CALM_MS = 3000;
 
 const { lab } = new Command('clients')
-  .requiredOption('--lab <name>', 'a lab with its operator; it is left up')
+  .requiredOption('--lab <name>', 'a running lab with the operator installed')
   .parse()
   .opts<{ lab: string }>();
 
-/** Those that this machine has. */
+/** Returns the clients that are available on this machine. */
 async function clients(): Promise<readonly Client[]> {
   mkdirSync(MODULES, { recursive: true });
   for (const file of ['package.json', 'node.mjs']) cpSync(join(HERE, file), join(MODULES, file));
@@ -71,7 +71,7 @@ async function clients(): Promise<readonly Client[]> {
   ];
 }
 
-/** Some clients write messages of their own. */
+/** The result is on the last line, because some libraries print their own messages. */
 const lastLine = (said: string): Seen =>
   JSON.parse(said.trimEnd().split('\n').at(-1) ?? '') as Seen;
 
@@ -137,7 +137,7 @@ async function main(): Promise<void> {
   const { term } = before!;
   const killed = await measure(async () => {
     await pair.kill(before!);
-    await installation.until(cluster, 'under another primary', (status) => status.term > term);
+    await installation.until(cluster, 'running with a new primary', (status) => status.term > term);
   });
   const head = ['client', 'errors', 'longest wait, s', 'lost rows', 'errors', 'wait', 'lost'];
   const rows = all.map(({ name }) => [

@@ -1,6 +1,6 @@
 /**
- * node.mjs CLIENT URI TABLE: writes one row after the other as an application would with this client, until
- * its input ends. Then it says on one line what it has seen.
+ * node.mjs CLIENT URI TABLE: inserts rows sequentially with the given client library until standard
+ * input is closed, then prints the results on one line.
  */
 import { performance } from 'node:perf_hooks';
 import process from 'node:process';

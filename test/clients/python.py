@@ -1,4 +1,4 @@
-"""python.py CLIENT URI TABLE: as node.mjs, with the clients of Python."""
+"""python.py CLIENT URI TABLE: the Python equivalent of node.mjs."""
 
 import asyncio
 import json
@@ -14,7 +14,7 @@ def text(number):
 
 
 def driver(module):
-    """A connection of its own, opened again when it has ended."""
+    """Uses a dedicated connection and reconnects if it is lost."""
     connection = None
 
     def write(number):

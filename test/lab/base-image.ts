@@ -1,6 +1,6 @@
 /**
- * The Debian image that the node image and the product image start from: the official one where it
- * can be pulled, else one made with debootstrap from the mirror that this machine itself uses.
+ * Provides the Debian base for the node and product images. If the official image cannot be pulled,
+ * debootstrap builds an equivalent from the host's package mirror.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ const own = `pgswarm-base:${release}`;
 const pullMaxMs = 60_000;
 const reachMaxMs = 10_000;
 
-/** Makes sure that a base image is there, and returns its name. */
+/** Pulls or builds the base image if necessary, and returns its name. */
 export async function ensureBaseImage(daemon: Docker): Promise<string> {
   const asked = process.env['PGSWARM_BASE_IMAGE'];
   if (asked !== undefined && asked !== '') return asked;
@@ -25,7 +25,7 @@ export async function ensureBaseImage(daemon: Docker): Promise<string> {
     for (const image of [official, own]) if (await hasImage(daemon, image)) return image;
     const problem = await pull(daemon);
     if (problem === null) return official;
-    note(`${official} cannot be pulled here (${problem})`);
+    note(`could not pull ${official}: ${problem}`);
     await step('building the base image with debootstrap', () => bootstrap(daemon));
     return own;
   });
@@ -36,10 +36,9 @@ export async function hasImage(daemon: Docker, image: string): Promise<boolean> 
   return (await tryDocker(daemon, ['image', 'inspect', image])).code === 0;
 }
 
-/** Null when the official image was pulled, else why not. */
+/** Pulls the official image. Returns null on success, or the error message. */
 async function pull(daemon: Docker): Promise<string | null> {
-  // Searching is not what is wanted here; a pull of a few bytes of manifest fails fast when there
-  // is no way out, and the whole image is small enough for the longer limit.
+  // Fetch the manifest first, with a short timeout, to fail fast if the registry is unreachable.
   const probe = ['manifest', 'inspect', official];
   const env = { ...process.env, DOCKER_CLI_EXPERIMENTAL: 'enabled' };
   const reached = await tryDocker(daemon, probe, { timeoutMs: reachMaxMs, env });
@@ -51,8 +50,8 @@ async function pull(daemon: Docker): Promise<string | null> {
 async function bootstrap(daemon: Docker): Promise<void> {
   if (!isRoot()) {
     throw new LabError(
-      `${official} cannot be pulled, and building a base image instead needs root. Pull or load ` +
-        `${official} by hand, or name another Debian ${release} image in PGSWARM_BASE_IMAGE.`,
+      `Could not pull ${official}, and building a base image requires root. Pull or load ` +
+        `${official} manually, or set PGSWARM_BASE_IMAGE to a different Debian ${release} image.`,
     );
   }
   if (!(await hasProgram('debootstrap'))) await installPackages(['debootstrap']);
@@ -79,7 +78,7 @@ interface Mirror {
   readonly uri: string;
 }
 
-/** Where this machine's apt gets Debian from; empty on another distribution. */
+/** Lists the host's Debian mirrors. The list is empty on other distributions. */
 async function hostMirrors(): Promise<Mirror[]> {
   const format = '$(ORIGIN)|$(LABEL)|$(REPO_URI)';
   const listed = await attempt([
@@ -93,8 +92,8 @@ async function hostMirrors(): Promise<Mirror[]> {
 }
 
 /**
- * Lets apt inside the image reach Debian the way this machine does: same mirror, same proxy, same
- * relaxed date checks. Only for images built here; nothing of it is written into the repository.
+ * Copies the host's apt mirror, proxy and date check settings into the image. This affects only
+ * locally built images, not the repository.
  */
 async function adoptHostApt(root: string, mirrors: readonly Mirror[]): Promise<void> {
   const wanted =
@@ -108,12 +107,12 @@ async function adoptHostApt(root: string, mirrors: readonly Mirror[]): Promise<v
   if (security === undefined) return;
   const list = join(root, 'etc/apt/sources.list.d/security.list');
   await writeFile(list, `deb ${security.uri} ${release}-security main\n`);
-  // A private mirror need not carry the security suite of another release.
+  // A private mirror may not provide the security suite for this release.
   const update = await attempt(['chroot', root, 'apt-get', 'update']);
   if (update.code !== 0) await rm(list);
 }
 
-/** Removes what the official slim image leaves out too, so that both bases weigh the same. */
+/** Removes the files that the official slim image omits, so that both bases have a similar size. */
 async function slim(root: string): Promise<void> {
   const unwanted = [
     ...['usr/share/doc', 'usr/share/man', 'usr/share/info', 'usr/share/locale'],

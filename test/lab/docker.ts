@@ -1,12 +1,12 @@
-/** The docker command line, against one daemon. */
+/** Runs the Docker CLI against a specific daemon. */
 import { attempt, passThrough, run, type Result, type RunOptions } from './shell';
 
-/** A daemon: an address, or null for the one that the environment names. */
+/** Identifies a daemon. A null host selects the daemon configured in the environment. */
 export interface Docker {
   readonly host: string | null;
 }
 
-/** Runs `docker ARGS` on a daemon and returns what it printed; a failure is an error. */
+/** Runs `docker ARGS` and returns its output. Throws if the command fails. */
 export function docker(
   daemon: Docker,
   args: readonly string[],
@@ -15,7 +15,7 @@ export function docker(
   return run(['docker', ...args], { ...options, env: dockerEnv(daemon, options.env) });
 }
 
-/** Runs `docker ARGS` on a daemon, whatever its exit code. */
+/** Runs `docker ARGS` and returns the result even if the command fails. */
 export function tryDocker(
   daemon: Docker,
   args: readonly string[],
@@ -29,7 +29,7 @@ export function showDocker(daemon: Docker, args: readonly string[]): Promise<num
   return passThrough(['docker', ...args], { env: dockerEnv(daemon) });
 }
 
-/** The environment in which the docker command talks to this daemon and no other. */
+/** Returns environment variables that direct the Docker CLI to this daemon. */
 export function dockerEnv(
   daemon: Docker,
   base: NodeJS.ProcessEnv = process.env,

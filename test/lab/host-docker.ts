@@ -1,8 +1,8 @@
 /**
- * Finds the Docker daemon that carries the labs' nodes, or starts a private one.
+ * Finds the Docker daemon that hosts the lab nodes, or starts a private daemon.
  *
- * A private daemon keeps everything below one state folder, makes no default bridge and no firewall
- * rules: when it stops, nothing of it is left on the machine but its image cache in that folder.
+ * A private daemon stores all its data in one directory and creates no default bridge or firewall
+ * rules. After it stops, only its image cache remains.
  */
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync } from 'node:fs';
@@ -17,10 +17,10 @@ const answerMaxMs = 10_000;
 const startMaxMs = 60_000;
 const stopMaxMs = 60_000;
 
-/** Carried by the daemons inside nodes, so that a shell set up with `lab env` cannot nest labs. */
+/** Labels the daemons inside nodes, so that a shell configured by `lab env` cannot nest labs. */
 export const nodeDaemonLabel = 'pgswarm.lab.node';
 
-/** The folder of the private daemon and of the locks. */
+/** The directory for the private daemon's data and the lock files. */
 export const stateDir =
   process.env['PGSWARM_LAB_HOME'] ??
   (isRoot()
@@ -33,7 +33,7 @@ const runDir = join(stateDir, 'run');
 const logFile = join(stateDir, 'dockerd.log');
 const privateDocker: Docker = { host: `unix://${socket}` };
 
-/** The daemon to use, if one runs: ours when it runs, else the one that Docker's own settings name. */
+/** Finds a running daemon, preferring the private daemon to the one in Docker's settings. */
 export async function findDaemon(): Promise<Docker | null> {
   if (existsSync(socket) && (await answers(privateDocker)) === null) return privateDocker;
   for (const daemon of [{ host: null }, { host: 'unix:///var/run/docker.sock' }]) {
@@ -42,19 +42,19 @@ export async function findDaemon(): Promise<Docker | null> {
   return null;
 }
 
-/** The daemon to use; installs Docker and starts a private daemon where there is none. */
+/** Returns a running daemon. If necessary, installs Docker and starts a private daemon. */
 export async function ensureDaemon(): Promise<Docker> {
   return (await findDaemon()) ?? withLock(join(stateDir, 'daemon.lock'), installOrStart);
 }
 
-/** Stops the private daemon, if it is one that we started. True when it was stopped. */
+/** Stops the private daemon. Returns false if it was not running. */
 export async function stopPrivateDaemon(): Promise<boolean> {
   return withLock(join(stateDir, 'daemon.lock'), async () => {
     const pid = await privatePid();
     if (pid === null) return false;
     await step('stopping the private Docker daemon', async () => {
       process.kill(pid, 'SIGTERM');
-      await waitFor(`process ${pid} (dockerd) to end`, stopMaxMs, () =>
+      await waitFor(`process ${pid} (dockerd) to exit`, stopMaxMs, () =>
         Promise.resolve(isAlive(pid) ? undefined : true),
       );
     });
@@ -72,7 +72,7 @@ async function installOrStart(): Promise<Docker> {
   if (!isRoot()) throw new LabError(await noDaemonMessage());
   if (!(await hasProgram('dockerd')) || !(await hasProgram('docker'))) {
     await installPackages(['docker.io', 'docker-cli', 'iptables', 'iproute2']);
-    // Where services are managed, the package starts a daemon by itself.
+    // On hosts with a service manager, installing the package starts a daemon automatically.
     const installed = await findDaemon();
     if (installed !== null) return installed;
   }
@@ -80,7 +80,7 @@ async function installOrStart(): Promise<Docker> {
   return privateDocker;
 }
 
-/** Installs those of the Debian packages that exist in this release. */
+/** Installs Debian packages, skipping any that the host's release does not provide. */
 export async function installPackages(packages: readonly string[]): Promise<void> {
   if (!isRoot() || !(await hasProgram('apt-get'))) {
     throw new LabError(
@@ -91,7 +91,7 @@ export async function installPackages(packages: readonly string[]): Promise<void
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
   await step(`installing ${packages.join(', ')}`, async () => {
     const refreshed = await attempt(['apt-get', 'update'], { env });
-    if (refreshed.code !== 0) note('the package lists could not be refreshed; using the old ones');
+    if (refreshed.code !== 0) note('could not refresh the package lists; using the cached lists');
     const known: string[] = [];
     for (const name of packages) {
       if ((await attempt(['apt-cache', 'show', name])).code === 0) known.push(name);
@@ -101,19 +101,18 @@ export async function installPackages(packages: readonly string[]): Promise<void
 }
 
 /**
- * Where nothing divides the machine, all nodes of all labs together would weigh as much as one person's
- * session. So they get the weight of several, and not of so many that nobody else could work. In units of
- * 1: what the kernel gives to one session.
+ * The CPU weight of all labs together, as a multiple of one login session's weight. The default of
+ * one would starve the nodes, and a much higher weight would starve other users.
  */
 const SHARE = 8;
 const cgroup = 'pgswarm-lab';
 
 const cgroups = '/sys/fs/cgroup';
 const isUnified = existsSync(join(cgroups, 'cgroup.controllers'));
-/** Where nobody has put a process elsewhere, it is in here. */
+/** The root cgroup, which contains all processes that have not been assigned elsewhere. */
 export const rootGroup = isUnified ? cgroups : join(cgroups, 'cpu');
 
-/** Of the group that all nodes are in; it stays when the daemon ends. */
+/** Sets the CPU weight of the nodes' cgroup. The setting persists after the daemon exits. */
 export async function takeShare(share: number): Promise<void> {
   if (isUnified) await writeFile(join(cgroups, 'cgroup.subtree_control'), '+cpu');
   const group = join(rootGroup, cgroup);
@@ -122,7 +121,7 @@ export async function takeShare(share: number): Promise<void> {
   await writeFile(join(group, file), String(share * one));
 }
 
-/** This program and what it starts from now on shares what the nodes have. */
+/** Moves this process and its future children into the nodes' cgroup. */
 export async function joinShare(): Promise<void> {
   const group = join(rootGroup, cgroup, 'beside');
   await mkdir(group, { recursive: true });
@@ -132,7 +131,7 @@ export async function joinShare(): Promise<void> {
 async function startPrivateDaemon(): Promise<void> {
   await mkdir(stateDir, { recursive: true, mode: 0o711 });
   await takeShare(SHARE).catch((error: unknown) =>
-    note(`the lab's share of the processors could not be set: ${String(error)}`),
+    note(`could not set the lab's CPU weight: ${String(error)}`),
   );
   if ((await privatePid()) === null) await rm(pidFile, { force: true });
   const log = openSync(logFile, 'a');
@@ -154,18 +153,20 @@ async function startPrivateDaemon(): Promise<void> {
   let ended = false;
   child.on('exit', () => (ended = true));
   child.on('error', () => (ended = true));
-  await waitFor('the private Docker daemon to answer', startMaxMs, async () => {
+  await waitFor('the private Docker daemon to respond', startMaxMs, async () => {
     if (ended) {
-      throw new LabError(`dockerd stopped at once. The end of ${logFile}:\n${await logTail()}`);
+      throw new LabError(
+        `dockerd exited during startup. Last lines of ${logFile}:\n${await logTail()}`,
+      );
     }
     return (await answers(privateDocker)) === null ? true : undefined;
   }).catch(async (error: unknown) => {
     if (!(error instanceof LabError) || ended) throw error;
-    throw new LabError(`${error.message} The end of ${logFile}:\n${await logTail()}`);
+    throw new LabError(`${error.message} Last lines of ${logFile}:\n${await logTail()}`);
   });
 }
 
-/** The private daemon's process, only if that id really is our dockerd. */
+/** Returns the private daemon's PID after verifying that the PID has not been reused. */
 async function privatePid(): Promise<number | null> {
   const pid = Number(await readFile(pidFile, 'utf8').catch(() => ''));
   if (!(pid > 0)) return null;
@@ -173,13 +174,13 @@ async function privatePid(): Promise<number | null> {
   return command.includes('dockerd') && command.includes(pidFile) ? pid : null;
 }
 
-/** Null when the daemon answers, else why it does not. */
+/** Returns null if the daemon responds, or the error message. */
 async function answers(daemon: Docker): Promise<string | null> {
   const args = ['info', '--format', '{{.ServerVersion}}'];
   const result = await tryDocker(daemon, args, { timeoutMs: answerMaxMs });
   return result.code === 0 && result.stdout.trim() !== ''
     ? null
-    : (result.stderr.trim().split('\n').at(-1) ?? 'no answer');
+    : (result.stderr.trim().split('\n').at(-1) ?? 'no response');
 }
 
 async function isInsideLab(daemon: Docker): Promise<boolean> {
@@ -190,8 +191,8 @@ async function isInsideLab(daemon: Docker): Promise<boolean> {
 async function noDaemonMessage(): Promise<string> {
   const why = await answers({ host: null });
   return (
-    `The lab needs a Docker daemon, and none answers here (${why ?? 'it is a node of a lab'}). ` +
-    'Start Docker, or set DOCKER_HOST, or run this as root: then the lab starts a private daemon.'
+    `Could not find a Docker daemon for the lab: ${why ?? 'the configured daemon is a lab node'}. ` +
+    'Start Docker, set DOCKER_HOST, or run as root so that the lab can start a private daemon.'
   );
 }
 

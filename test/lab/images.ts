@@ -1,4 +1,4 @@
-/** Builds the two images: a node of the lab, and the product. */
+/** Builds the lab node image and the product image. */
 import { join } from 'node:path';
 import { ensureBaseImage } from './base-image';
 import { docker, tryDocker, type Docker } from './docker';
@@ -8,7 +8,7 @@ import { withContext } from './stage';
 const nodeImage = 'pgswarm-lab-node';
 const proxySettings = ['http_proxy', 'https_proxy', 'no_proxy'];
 
-/** The product image's name unless told otherwise. */
+/** The default name of the product image. */
 export const productImage = process.env['PGSWARM_IMAGE'] ?? 'pgswarm:dev';
 
 /** Builds the image of the lab's nodes and returns its name. */
@@ -46,11 +46,11 @@ interface Build {
   readonly context: string;
 }
 
-/** Of a folder with a Dockerfile that begins `FROM ${BASE}`. */
+/** Builds an image from a directory whose Dockerfile starts with `FROM ${BASE}`. */
 export async function buildImage(daemon: Docker, { tag, base, context }: Build): Promise<void> {
   const before = await imageId(daemon, tag);
-  // The builder that every Docker has, and the machine's own network: the packages come from a
-  // mirror that may be reachable only from here.
+  // Use the legacy builder, which is always available, and the host network, because the package
+  // mirror may be reachable only from the host.
   const env = { ...process.env, DOCKER_BUILDKIT: '0' };
   const proxies = proxySettings
     .flatMap((name) => [name, name.toUpperCase()])
@@ -61,8 +61,8 @@ export async function buildImage(daemon: Docker, { tag, base, context }: Build):
     ['build', '--network', 'host', '--build-arg', `BASE=${base}`, ...proxies, '-t', tag, context],
     { env },
   );
-  // Without this, every change of the program would leave a nameless image behind. One that is
-  // still in use under another name, or by a container, stays.
+  // Remove the previous build so that dangling images do not accumulate. Docker keeps the image if
+  // it is still in use.
   if (before !== null && before !== (await imageId(daemon, tag))) {
     await tryDocker(daemon, ['image', 'rm', before]);
   }

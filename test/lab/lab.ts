@@ -1,4 +1,4 @@
-/** A lab: a real Docker Swarm on this machine that can be broken in every way a real one can. */
+/** A lab is a real Docker Swarm on the local machine that supports fault injection. */
 import { ensureBaseImage } from './base-image';
 import { docker, tryDocker, type Docker } from './docker';
 import { ensureDaemon, findDaemon, stopPrivateDaemon } from './host-docker';
@@ -33,8 +33,8 @@ export type NodeRef = number | string;
 export interface UpOptions {
   readonly nodes?: number;
   /**
-   * The product image in the nodes: built from src and loaded (`build`, the default), loaded as it is
-   * (`existing`), or left out (`none`).
+   * Whether to build and load the product image (`build`, the default), load the existing image
+   * (`existing`) or load no image (`none`).
    */
   readonly image?: 'build' | 'existing' | 'none';
   /** A folder with a compiled program to put into the image instead of src. */
@@ -44,9 +44,9 @@ export interface UpOptions {
 export interface NodeStatus {
   readonly name: string;
   readonly address: string;
-  /** Docker's word for the container: running, paused, exited. */
+  /** The container's state in Docker: running, paused or exited. */
   readonly container: string;
-  /** `up`, `cut off`, or which nodes it is cut from. */
+  /** Either `up`, `cut off`, or a list of the nodes that this node cannot reach. */
   readonly network: string;
   readonly swarm: string;
   readonly manager: string;
@@ -64,7 +64,7 @@ export class Lab {
     this.#daemon = daemon;
   }
 
-  /** A handle on the lab of this name, whether it is up or not; starts a Docker daemon if needed. */
+  /** Opens the named lab even if it is not running. Starts a Docker daemon if necessary. */
   static async open(name = 'lab'): Promise<Lab> {
     checkName(name);
     const lab = new Lab(name, await ensureDaemon());
@@ -72,7 +72,7 @@ export class Lab {
     return lab;
   }
 
-  /** A handle on the lab of this name, or null when no Docker daemon runs that could carry it. */
+  /** Opens the named lab, or returns null if no Docker daemon is running. */
   static async find(name = 'lab'): Promise<Lab | null> {
     checkName(name);
     const daemon = await findDaemon();
@@ -82,14 +82,14 @@ export class Lab {
     return lab;
   }
 
-  /** Creates what is missing, starts what is stopped, joins the Swarm and loads the product image. */
+  /** Creates and starts the nodes as needed, forms the Swarm and loads the product image. */
   async up(options: UpOptions = {}): Promise<void> {
     const wanted = options.nodes ?? Math.max(this.#nodes.length, 3);
     if (!Number.isInteger(wanted) || wanted < 1 || wanted > nodesMax) {
       throw new LabError(`A lab has 1 to ${nodesMax} nodes, not ${wanted}.`);
     }
     const image = options.image ?? 'build';
-    // First of all, so that the end of another lab does not stop the daemon under this one.
+    // Create the network first, so that removing another lab does not stop the shared daemon.
     await ensureNetwork(this.#daemon, this.name);
     await ensureBaseImage(this.#daemon);
     const work = [
@@ -103,14 +103,14 @@ export class Lab {
     if (image !== 'none') await this.load();
   }
 
-  /** Removes everything of this lab; the private daemon goes with the last lab. */
+  /** Removes the lab, and stops the private daemon if no other lab remains. */
   async down(): Promise<void> {
     await step(`removing the lab ${this.name}`, () => removeAll(this.#daemon, this.name));
     this.#nodes = [];
     if ((await listLabs(this.#daemon)).length === 0) await stopPrivateDaemon();
   }
 
-  /** Brings the product image into every running node; the names of those that did not have it. */
+  /** Loads the image into every running node and returns the nodes that did not already have it. */
   async load(image: string = productImage): Promise<string[]> {
     return step(`loading ${image} into the nodes`, async () => {
       const saved = await saveImage(this.#daemon, image);
@@ -121,12 +121,12 @@ export class Lab {
     });
   }
 
-  /** Ends the node at once, as a power cut would; its data stays. */
+  /** Kills the node to simulate a power failure. Its data is preserved. */
   async kill(ref: NodeRef): Promise<void> {
     await docker(this.#daemon, ['kill', this.#node(ref).container]);
   }
 
-  /** Starts a killed node (and plugs it in, since it could not start otherwise). */
+  /** Starts a killed node. The node is reconnected first, because it cannot start offline. */
   async start(ref: NodeRef): Promise<void> {
     const node = this.#node(ref);
     await plug(this.#daemon, this.#port(node));
@@ -134,12 +134,14 @@ export class Lab {
     await waitForDaemon(node);
   }
 
-  /** Cuts a node off: from all, or from one node, or (one-way) only its own packets to that node. */
+  /**
+   * Partitions a node from all nodes or from one node. `oneWay` drops only its outgoing packets.
+   */
   async cut(ref: NodeRef, options: { from?: NodeRef; oneWay?: boolean } = {}): Promise<void> {
     const node = this.#node(ref);
     if (options.from === undefined) {
       if (options.oneWay === true) {
-        throw new LabError('A one-way cut needs the other node: --from M.');
+        throw new LabError('A one-way partition requires --from NODE.');
       }
       await unplug(this.#daemon, this.#port(node));
       return;
@@ -150,7 +152,7 @@ export class Lab {
     await block(this.#daemon, node.container, { peer: other.address, oneWay });
   }
 
-  /** Repairs the node's network: plugs it in again and removes every filter that concerns it. */
+  /** Reconnects the node and removes all packet filters that affect it. */
   async heal(ref: NodeRef): Promise<void> {
     const node = this.#node(ref);
     await plug(this.#daemon, this.#port(node));
@@ -164,17 +166,17 @@ export class Lab {
     }
   }
 
-  /** Stops every process of the node, its containers included, without ending them. */
+  /** Suspends all of the node's processes, including its containers. */
   async freeze(ref: NodeRef): Promise<void> {
     await docker(this.#daemon, ['pause', this.#node(ref).container]);
   }
 
-  /** Lets a frozen node go on. */
+  /** Resumes a frozen node. */
   async thaw(ref: NodeRef): Promise<void> {
     await docker(this.#daemon, ['unpause', this.#node(ref).container]);
   }
 
-  /** Undoes every fault: thaws, starts, heals, and waits until the Swarm is whole. */
+  /** Reverts all injected faults and waits until every node is ready. */
   async repair(): Promise<void> {
     await this.#look();
     for (const node of this.#nodes) {
@@ -185,7 +187,9 @@ export class Lab {
     await this.#insist(() => waitUntilReady(this.#nodes));
   }
 
-  /** Once more when it does not work, after nodes that Swarm misses were switched off and on. */
+  /**
+   * If the operation fails, restarts the nodes that are missing from the Swarm and retries once.
+   */
   async #insist(what: () => Promise<void>): Promise<void> {
     await what().catch(async (error: unknown) => {
       if (!(await this.restartAbsent())) throw error;
@@ -194,20 +198,20 @@ export class Lab {
   }
 
   /**
-   * Switches nodes off and on that Swarm misses; whether there were any. Docker's agent was seen to stay
-   * away for good, after a quorum had been lost and found again, and after a node had been switched on.
+   * Restarts the nodes that are missing from the Swarm and returns whether there were any. Docker's
+   * agent sometimes fails to reconnect after a loss of quorum or a node restart.
    */
   async restartAbsent(): Promise<boolean> {
     const absent = await absentNodes(this.#nodes);
     for (const { name } of absent) {
-      note(`${name} does not come back to the Swarm by itself: switching it off and on`);
+      note(`${name} did not rejoin the Swarm; restarting the node`);
       await this.kill(name);
       await this.start(name);
     }
     return absent.length > 0;
   }
 
-  /** Runs a command inside a node; works also while the node is cut off. */
+  /** Runs a command inside a node, even if the node is partitioned. */
   exec(ref: NodeRef, argv: readonly string[], options: RunOptions = {}): Promise<Result> {
     const input = options.input === undefined ? [] : ['--interactive'];
     const args = ['exec', ...input, this.#node(ref).container, ...argv];
@@ -219,17 +223,17 @@ export class Lab {
     return daemonOf(this.#node(ref)).host ?? '';
   }
 
-  /** The address of a node, where its published ports are. */
+  /** Returns the address on which a node publishes ports. */
   address(ref: NodeRef): string {
     return this.#node(ref).address;
   }
 
-  /** The container of a node, on the daemon that `hostDocker` names. */
+  /** Returns the name of a node's container on the host daemon. */
   container(ref: NodeRef): string {
     return this.#node(ref).container;
   }
 
-  /** The daemon that carries the nodes. */
+  /** The daemon that hosts the nodes. */
   get hostDocker(): Docker {
     return this.#daemon;
   }
@@ -239,7 +243,7 @@ export class Lab {
     return this.#nodes.map((node) => node.name);
   }
 
-  /** The DOCKER_HOST of a manager that answers now, or null. */
+  /** Returns the DOCKER_HOST of a reachable manager, or null if there is none. */
   async manager(): Promise<string | null> {
     await this.#look();
     const running = this.#nodes.filter((node) => node.state === 'running');
@@ -247,14 +251,14 @@ export class Lab {
     return found === null ? null : daemonOf(found).host;
   }
 
-  /** Runs a docker command on a manager that answers. */
+  /** Runs a Docker command on a reachable manager. */
   async onManager(args: readonly string[], options: RunOptions = {}): Promise<Result> {
     const host = await this.manager();
-    if (host === null) throw new LabError(`No manager of the lab ${this.name} answers.`);
+    if (host === null) throw new LabError(`Could not reach any manager of lab ${this.name}.`);
     return attempt(['docker', '-H', host, ...args], options);
   }
 
-  /** What is known of every node, as an answering manager sees it. */
+  /** Returns the status of every node, as reported by a reachable manager. */
   async status(): Promise<NodeStatus[]> {
     await this.#look();
     const running = this.#nodes.filter((node) => node.state === 'running');
@@ -315,7 +319,7 @@ export class Lab {
     if (node !== undefined) return node;
     throw new LabError(
       this.#nodes.length === 0
-        ? `No lab "${this.name}" is up: run \`npm run lab -- up --name ${this.name}\`.`
+        ? `Lab "${this.name}" is not running. Run \`npm run lab -- up --name ${this.name}\`.`
         : `The lab ${this.name} has no node ${ref}; it has ${this.nodes().join(', ')}.`,
     );
   }
@@ -332,7 +336,7 @@ export class Lab {
 function checkName(name: string): void {
   if (!/^[a-z][a-z0-9]{0,19}$/.test(name)) {
     throw new LabError(
-      `A lab's name is a lower-case letter and up to 19 more letters and digits, not "${name}".`,
+      `Invalid lab name "${name}". Use up to 20 lowercase letters and digits, starting with a letter.`,
     );
   }
 }

@@ -1,11 +1,11 @@
-/** Lets only one process at a time do a piece of work, such as starting the daemon or building an image. */
+/** Provides a lock between processes for tasks such as starting the daemon or building an image. */
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { waitFor } from './shell';
 
 const waitMaxMs = 15 * 60_000;
 
-/** Runs `work` while holding the lock file; one left behind by a dead process is taken over. */
+/** Runs `work` while holding the lock file. A stale lock from a dead process is replaced. */
 export async function withLock<T>(path: string, work: () => Promise<T>): Promise<T> {
   await mkdir(dirname(path), { recursive: true });
   await waitFor(`the lock ${path}`, waitMaxMs, () => take(path));
@@ -23,7 +23,7 @@ async function take(path: string): Promise<true | undefined> {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     const holder = Number(await readFile(path, 'utf8').catch(() => ''));
-    // An empty file is one being written this instant: leave it alone.
+    // An empty lock file is still being written, so it is not stale.
     if (holder > 0 && !isAlive(holder)) await rm(path, { force: true });
     return undefined;
   }

@@ -1,4 +1,4 @@
-/** `npm run lab -- …`: the lab from the command line. */
+/** `npm run lab -- …`: the lab's command-line interface. */
 import { Command, Option } from 'commander';
 import Table from 'cli-table3';
 import { showDocker } from './docker';
@@ -15,30 +15,28 @@ interface Named {
 }
 
 const program = new Command('lab')
-  .description(
-    'A real Docker Swarm on this machine that can be broken in every way a real one can.',
-  )
+  .description('Runs a real Docker Swarm on this machine and injects faults into it.')
   .enablePositionalOptions();
 
 function command(usage: string, description: string): Command {
   return program
     .command(usage)
     .description(description)
-    .addOption(new Option('--name <lab>', 'which lab').default('lab').env('PGSWARM_LAB'));
+    .addOption(new Option('--name <lab>', 'lab name').default('lab').env('PGSWARM_LAB'));
 }
 
 async function existing(options: Named): Promise<Lab> {
   const lab = await Lab.find(options.name);
   if (lab === null || lab.nodes().length === 0) {
     throw new LabError(
-      `No lab "${options.name}" is up: run \`npm run lab -- up --name ${options.name}\`.`,
+      `Lab "${options.name}" is not running. Run \`npm run lab -- up --name ${options.name}\`.`,
     );
   }
   return lab;
 }
 
-command('up', 'create or complete the lab, and load the product image into its nodes')
-  .option('--nodes <count>', 'how many nodes, all of them managers (default: 3)', Number)
+command('up', 'create or start the lab, and load the product image into its nodes')
+  .option('--nodes <count>', 'number of nodes, all of which are managers (default: 3)', Number)
   .option('--program <folder>', 'put this compiled program into the image instead of src')
   .addOption(
     new Option('--image <how>', 'the product image')
@@ -56,17 +54,17 @@ command('up', 'create or complete the lab, and load the product image into its n
 
 command('down', 'remove the lab with its data').action(async (options: Named) => {
   const lab = await Lab.find(options.name);
-  if (lab === null) note('no Docker daemon runs, so there is no lab');
+  if (lab === null) note('nothing to remove: no Docker daemon is running');
   else await lab.down();
 });
 
-command('status', 'a table of the nodes').action(async (options: Named) => {
+command('status', 'show the status of each node').action(async (options: Named) => {
   print(await (await existing(options)).status());
 });
 
-command('env', 'print the DOCKER_HOST of a manager that answers').action(async (options: Named) => {
+command('env', 'print the DOCKER_HOST of a reachable manager').action(async (options: Named) => {
   const host = await (await existing(options)).manager();
-  if (host === null) throw new LabError(`No manager of the lab ${options.name} answers.`);
+  if (host === null) throw new LabError(`Could not reach any manager of lab ${options.name}.`);
   process.stdout.write(`export DOCKER_HOST=${host}\n`);
 });
 
@@ -75,7 +73,11 @@ command('load', 'rebuild the product image and load it into the running nodes')
   .action(async (options: Named & { program?: string }) => {
     const lab = await existing(options);
     const changed = await lab.load(await buildProductImage(lab.hostDocker, options));
-    note(changed.length === 0 ? 'nothing had changed' : `loaded into ${changed.join(', ')}`);
+    note(
+      changed.length === 0
+        ? 'all nodes already have the image'
+        : `loaded into ${changed.join(', ')}`,
+    );
   });
 
 program
@@ -88,9 +90,7 @@ program
 
 program
   .command('run <command...>')
-  .description(
-    'run a command here with the programs of the product image: its PostgreSQL, its Node.js',
-  )
+  .description("run a command with the product image's PostgreSQL and Node.js")
   .passThroughOptions()
   .action(async (command: string[]) => {
     const daemon = await ensureDaemon();
@@ -99,11 +99,11 @@ program
   });
 
 const simple = {
-  kill: 'end a node at once, as a power cut would',
+  kill: 'kill a node to simulate a power failure',
   start: 'start a killed node',
-  heal: 'repair a node’s network after any kind of cut',
-  freeze: 'stop every process of a node without ending it',
-  thaw: 'let a frozen node go on',
+  heal: 'reconnect a partitioned node',
+  freeze: 'suspend all processes of a node',
+  thaw: 'resume a frozen node',
 } as const;
 
 for (const verb of Object.keys(simple) as (keyof typeof simple)[]) {
@@ -141,7 +141,7 @@ function print(rows: readonly NodeStatus[]): void {
     table.push([row.name, row.address, row.container, row.network, row.swarm, row.manager]);
   }
   process.stdout.write(`${table.toString()}\n`);
-  if (rows.every((row) => row.swarm === 'unknown')) note('no manager answers at the moment');
+  if (rows.every((row) => row.swarm === 'unknown')) note('no manager is reachable');
 }
 
 program.parseAsync().catch((error: unknown) => {

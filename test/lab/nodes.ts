@@ -1,4 +1,4 @@
-/** Creates and finds the containers that are a lab's nodes. */
+/** Creates and lists the containers that act as lab nodes. */
 import { docker, type Docker } from './docker';
 import { LabError } from './shell';
 import { freeRanges } from './subnet';
@@ -11,22 +11,22 @@ const rangeAttemptsMax = 5;
 /** The Docker API's port on every node. */
 export const apiPort = 2375;
 
-/** A node as it was found. */
+/** The observed state of a lab node. */
 export interface LabNode {
   /** n1, n2, … */
   readonly name: string;
   readonly container: string;
   readonly address: string;
-  /** Docker's word: running, paused, exited, created. */
+  /** The container's state in Docker: running, paused, exited or created. */
   readonly state: string;
 }
 
-/** What a lab's containers, volumes and network are called. */
+/** Returns the name of a lab's network, or of a node's container and volume. */
 export function resourceName(lab: string, node?: string): string {
   return ['pgswarm', lab, node].filter((part) => part !== undefined).join('-');
 }
 
-/** The nodes of a lab in order, none when the lab does not exist. */
+/** Lists a lab's nodes in order. The list is empty if the lab does not exist. */
 export async function listNodes(daemon: Docker, lab: string): Promise<LabNode[]> {
   const filter = ['--filter', `label=${labLabel}=${lab}`];
   const columns = ['.Names', `.Label "${addressLabel}"`, '.State'].map((part) => `{{${part}}}`);
@@ -40,7 +40,7 @@ export async function listNodes(daemon: Docker, lab: string): Promise<LabNode[]>
   return nodes.sort((left, right) => numberOf(left.name) - numberOf(right.name));
 }
 
-/** The names of the labs that exist: each has a network from its first moment on. */
+/** Lists the labs by their networks, because the network is always created first. */
 export async function listLabs(daemon: Docker): Promise<string[]> {
   const args = ['network', 'ls', '--filter', `label=${labLabel}`];
   const listed = await docker(daemon, [...args, '--format', `{{.Label "${labLabel}"}}`]);
@@ -50,7 +50,7 @@ export async function listLabs(daemon: Docker): Promise<string[]> {
     .sort();
 }
 
-/** Creates a lab's network unless it is there; its range as `a.b.c`. */
+/** Creates the lab's network if necessary, and returns its address prefix as `a.b.c`. */
 export async function ensureNetwork(daemon: Docker, lab: string): Promise<string> {
   const name = resourceName(lab);
   const listed = await docker(daemon, ['network', 'ls', '--format', '{{.Name}}']);
@@ -70,7 +70,7 @@ async function createNetwork(daemon: Docker, lab: string, name: string): Promise
       await docker(daemon, ['network', 'create', ...subnet, ...label, name]);
       return;
     } catch (error) {
-      problem = error; // Another lab took the range a moment ago, or a route that is not ours.
+      problem = error; // Another lab just took this range, or it conflicts with a host route.
     }
   }
   throw problem;
@@ -109,8 +109,8 @@ export async function createNode(
 }
 
 /**
- * What a Docker daemon needs to run in a container. Not --privileged: Docker refuses it where the
- * machine itself lacks CAP_SYS_RESOURCE, and this works there too.
+ * Returns the options needed to run a Docker daemon in a container. Unlike --privileged, they also
+ * work on hosts that lack CAP_SYS_RESOURCE.
  */
 export async function powers(daemon: Docker): Promise<string[]> {
   const version = await docker(daemon, ['info', '--format', '{{.CgroupVersion}}']);
@@ -140,7 +140,7 @@ export async function removeAll(daemon: Docker, lab: string): Promise<void> {
   }
 }
 
-/** The 2 of n2. */
+/** Extracts the number from a node name such as `n2`. */
 export function numberOf(node: string): number {
   return Number(node.replace(/^n/, ''));
 }

@@ -1,29 +1,29 @@
 /**
- * Breaks and repairs a node's network. Cut from all: the node's cable is pulled. Cut from one: packet
- * filters inside the node, below everything it carries (its daemon, overlay traffic, published
- * ports). Filters live in the node's network namespace and so end with the node's container.
+ * Creates and repairs network partitions. Full isolation disconnects the node from the network. A
+ * partition between two nodes uses packet filters, which affect the daemon, overlay traffic and
+ * published ports. The filters are in the node's network namespace and disappear when it stops.
  */
 import { docker, tryDocker, type Docker } from './docker';
 
 const chain = 'LAB-CUT';
-// raw/PREROUTING and mangle/POSTROUTING see every packet, also those forwarded to containers.
+// raw/PREROUTING and mangle/POSTROUTING see all packets, including those forwarded to containers.
 const incoming = { table: 'raw', hook: 'PREROUTING', flag: '-s' };
 const outgoing = { table: 'mangle', hook: 'POSTROUTING', flag: '-d' };
 
-/** Where a node is connected. */
+/** A node's network attachment. */
 export interface Port {
   readonly container: string;
   readonly network: string;
   readonly address: string;
 }
 
-/** Takes the node off the network. */
+/** Disconnects the node from the network. */
 export async function unplug(daemon: Docker, port: Port): Promise<void> {
   if (!(await isPlugged(daemon, port))) return;
   await docker(daemon, ['network', 'disconnect', '--force', port.network, port.container]);
 }
 
-/** Puts the node back with the address it had. */
+/** Reconnects the node with its previous address. */
 export async function plug(daemon: Docker, port: Port): Promise<void> {
   if (await isPlugged(daemon, port)) return;
   await docker(daemon, ['network', 'connect', '--ip', port.address, port.network, port.container]);
@@ -36,7 +36,7 @@ export async function isPlugged(daemon: Docker, port: Port): Promise<boolean> {
   return port.network in (JSON.parse(networks) as object);
 }
 
-/** Drops the packets from the node to an address, and unless `oneWay` those coming from it too. */
+/** Drops the node's packets to an address and, unless `oneWay` is set, from that address. */
 export async function block(
   daemon: Docker,
   container: string,
@@ -54,7 +54,7 @@ export async function block(
   }
 }
 
-/** Removes the node's filters: all of them, or those against one address. */
+/** Removes the node's filters for one address, or all its filters if no address is given. */
 export async function unblock(daemon: Docker, container: string, peer?: string): Promise<void> {
   for (const { table, flag } of [outgoing, incoming]) {
     const change = peer === undefined ? ['-F', chain] : ['-D', chain, flag, peer, '-j', 'DROP'];
@@ -62,7 +62,7 @@ export async function unblock(daemon: Docker, container: string, peer?: string):
   }
 }
 
-/** The addresses that the node's filters are against. */
+/** Lists the addresses that the node's filters block. */
 export async function blockedPeers(daemon: Docker, container: string): Promise<string[]> {
   const peers = new Set<string>();
   for (const { table } of [outgoing, incoming]) {

@@ -1,6 +1,6 @@
-/** One line per piece of work on stderr, so that stdout stays clean for `lab env` and friends. */
+/** Reports progress on stderr, so that scripts can use the stdout of commands such as `lab env`. */
 
-/** Prints what is being done, and how long it took once it is done. */
+/** Prints a step's description when it starts, and its duration when it finishes. */
 export async function step<T>(what: string, work: () => Promise<T>): Promise<T> {
   const startedMs = performance.now();
   note(`${what} …`);
@@ -14,7 +14,7 @@ export function note(line: string): void {
   process.stderr.write(`  ${line}\n`);
 }
 
-/** A duration as people read it. */
+/** Formats a duration in seconds. */
 export function seconds(durationMs: number): string {
   const value = durationMs / 1000;
   return `${value < 10 ? value.toFixed(1) : value.toFixed(0)} s`;

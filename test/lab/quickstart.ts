@@ -1,6 +1,6 @@
 /**
- * `npm run quickstart`: a three-node Swarm on this machine, the operator, `examples/pair.yaml`, and
- * what to try next. `-- --down` removes it all.
+ * `npm run quickstart`: creates a local three-node Swarm, installs the operator, applies
+ * `examples/pair.yaml` and suggests next steps. Add `-- --down` to remove everything.
  */
 import { join } from 'node:path';
 import { Lab } from './lab';
@@ -11,13 +11,13 @@ const LAB = 'quickstart';
 const ROOT = join(__dirname, '../..');
 const PROGRAM = join(ROOT, 'dist/main.js');
 
-/** The operator and its web page. */
+/** Deploys the operator with its web page enabled. */
 const DEPLOY = [
   ...['docker', 'stack', 'deploy', '-c', 'manifests/pgswarm.yaml'],
   ...['-c', 'manifests/page.yaml', 'pgswarm'],
 ];
 
-/** The operators restart once, when their leader has made the root key. */
+/** The operators restart once, after the leading operator creates the root key. */
 const UPDATE_STATE = [
   'service',
   'inspect',
@@ -32,7 +32,7 @@ async function up(): Promise<void> {
   const lab = await Lab.open(LAB);
   await lab.up();
   const host = await waitFor(
-    'a manager of the lab to answer',
+    'a Swarm manager to respond',
     60_000,
     async () => (await lab.manager()) ?? undefined,
   );
@@ -42,14 +42,14 @@ async function up(): Promise<void> {
 
   note(`deploying the operator: ${DEPLOY.join(' ')}`);
   await run(DEPLOY, { cwd: ROOT, env });
-  await waitFor('the operators to have their root key and a leader', 120_000, async () => {
+  await waitFor('the operators to elect a leader and load the root key', 120_000, async () => {
     const { code } = await attempt([process.execPath, PROGRAM, 'status'], { env });
     const update = await run(['docker', ...UPDATE_STATE], { env });
     return code === 0 && update === 'completed' ? true : undefined;
   });
   note('applying the cluster: pgswarm apply -f examples/pair.yaml --wait');
   const code = await pgswarm('apply', '-f', 'examples/pair.yaml', '--wait');
-  if (code !== 0) throw new LabError('The pair did not become ready; see above.');
+  if (code !== 0) throw new LabError('The cluster did not become ready. See the output above.');
   await pgswarm('status', 'orders');
   await pgswarm('connect', 'orders', '--with-password');
   await pgswarm('page');
@@ -63,11 +63,11 @@ Try it:
   pgswarm() { node ${PROGRAM} "$@"; }
   pgswarm psql orders -- -c "create table t as select generate_series(1, 1000) n"
   sed -i 's/primary: pg1/primary: pg2/' examples/pair.yaml
-  pgswarm plan  -f examples/pair.yaml      # what would be done, and the write gap
+  pgswarm plan  -f examples/pair.yaml      # show the steps and the expected write downtime
   pgswarm apply -f examples/pair.yaml --wait
   pgswarm status orders
-What next: docs/manual/tutorial.md
-Remove it all:
+Next steps: docs/manual/tutorial.md
+To remove everything:
   npm run quickstart -- --down
 `;
 

@@ -1,6 +1,6 @@
 /**
- * Runs commands for the lab. A failure says what was run, on what, and what it printed; nothing is
- * ever passed through a shell, so arguments need no quoting.
+ * Runs commands for the lab. Errors include the command line and its output. No shell is involved,
+ * so arguments do not need quoting.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { pipeline } from 'node:stream/promises';
@@ -19,7 +19,7 @@ export interface RunOptions {
   readonly timeoutMs?: number;
 }
 
-/** A sentence for the person at the keyboard: shown without a stack trace. */
+/** An error that is shown to the user without a stack trace. */
 export class LabError extends Error {
   override readonly name = 'LabError';
 }
@@ -27,7 +27,7 @@ export class LabError extends Error {
 const codeTimedOut = 124;
 const codeNotFound = 127;
 
-/** Runs a command to its end and returns what it printed, whatever its exit code. */
+/** Runs a command and returns its output and exit code, even if it fails. */
 export function attempt(argv: readonly string[], options: RunOptions = {}): Promise<Result> {
   const child = start(argv, options, ['pipe', 'pipe', 'pipe']);
   child.stdin?.on('error', () => undefined); // A command may exit without reading its input.
@@ -35,7 +35,7 @@ export function attempt(argv: readonly string[], options: RunOptions = {}): Prom
   return finish(child, options);
 }
 
-/** Runs a command that is expected to succeed; its standard output without the last line break. */
+/** Runs a command and returns its output without trailing whitespace. Throws if it fails. */
 export async function run(argv: readonly string[], options: RunOptions = {}): Promise<string> {
   const result = await attempt(argv, options);
   if (result.code !== 0) throw new LabError(complaint(argv, result));
@@ -50,7 +50,7 @@ export async function pipe(
 ): Promise<string> {
   const from = start(producer, options.producer ?? {}, ['ignore', 'pipe', 'pipe']);
   const to = start(consumer, options.consumer ?? {}, ['pipe', 'pipe', 'pipe']);
-  // A broken pipe means that the consumer gave up; its own message is the one worth reading.
+  // A broken pipe means that the consumer exited, and the consumer's error is more informative.
   const copied = pipeline(from.stdout!, to.stdin!).catch(() => undefined);
   const [sent, received] = await Promise.all([finish(from, {}, false), finish(to), copied]);
   if (received.code !== 0) throw new LabError(complaint(consumer, received));
@@ -69,7 +69,7 @@ export async function hasProgram(name: string): Promise<boolean> {
   return (await attempt(['sh', '-c', 'command -v "$0"', name])).code === 0;
 }
 
-/** Waits until `probe` answers something else than undefined; a sentence says what was waited for. */
+/** Polls until `probe` returns a defined value. `what` describes the wait in the timeout error. */
 export async function waitFor<T>(
   what: string,
   timeoutMs: number,
@@ -80,13 +80,13 @@ export async function waitFor<T>(
     const value = await probe();
     if (value !== undefined) return value;
     if (performance.now() > deadlineMs) {
-      throw new LabError(`Waited ${timeoutMs / 1000} s for ${what}; it did not happen.`);
+      throw new LabError(`Timed out after ${timeoutMs / 1000} s waiting for ${what}.`);
     }
     await pause(150);
   }
 }
 
-/** Resolves after a time. */
+/** Resolves after the given delay. */
 export function pause(durationMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, durationMs));
 }
@@ -95,9 +95,9 @@ type Stdio = ['pipe' | 'ignore' | 'inherit', 'pipe' | 'inherit', 'pipe' | 'inher
 
 function start(argv: readonly string[], options: RunOptions, stdio: Stdio): ChildProcess {
   const [program, ...args] = argv;
-  if (program === undefined) throw new Error('start: an empty command');
+  if (program === undefined) throw new Error('could not start a process: the command is empty');
   const env = { ...(options.env ?? process.env) };
-  // Not every root shell has the folders where dockerd, debootstrap and iptables live.
+  // Even root's PATH may omit the directories of dockerd, debootstrap and iptables.
   env['PATH'] = `${env['PATH'] ?? ''}:/usr/local/sbin:/usr/sbin:/sbin`;
   return spawn(program, args, { cwd: options.cwd, env, stdio });
 }
@@ -123,7 +123,7 @@ function finish(child: ChildProcess, options: RunOptions = {}, keep = true): Pro
     );
     child.on('close', (code) =>
       timedOut
-        ? settle(codeTimedOut, `no answer within ${(options.timeoutMs ?? 0) / 1000} s`)
+        ? settle(codeTimedOut, `timed out after ${(options.timeoutMs ?? 0) / 1000} s`)
         : settle(code ?? 1),
     );
   });
@@ -132,5 +132,5 @@ function finish(child: ChildProcess, options: RunOptions = {}, keep = true): Pro
 function complaint(argv: readonly string[], result: Result): string {
   const shown = argv.join(' ');
   const lines = (result.stderr.trim() || result.stdout.trim()).split('\n');
-  return `\`${shown}\` ended with exit code ${result.code}:\n  ${lines.slice(-15).join('\n  ')}`;
+  return `\`${shown}\` failed with exit code ${result.code}:\n  ${lines.slice(-15).join('\n  ')}`;
 }

@@ -1,4 +1,4 @@
-/** Prepares the build context of the product image: the compiled program and what it needs to run. */
+/** Prepares the product image's build context: the compiled program and its dependencies. */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -7,7 +7,7 @@ import { contextParts, type ContextPart } from '../../src/adapters/package/conte
 import { step } from './progress';
 import { LabError, run } from './shell';
 
-/** The repository. */
+/** The root directory of the repository. */
 export const repository = resolve(__dirname, '../..');
 const buildDir = join(repository, '.build');
 
@@ -25,7 +25,7 @@ export async function withContext<T>(
   const context = await mkdtemp(join(buildDir, 'image-'));
   try {
     const modules = await productionModules(checkout);
-    // Hard links: the builder reads the files, and nothing writes to them.
+    // Hard links are safe because the build only reads these files.
     await run(['cp', '-al', modules, join(context, 'node_modules')]);
     const compiled = join(context, 'dist');
     await placeProgram(program, compiled);
@@ -53,21 +53,23 @@ async function place(part: ContextPart, target: string): Promise<void> {
 async function placeProgram(program: string | undefined, target: string): Promise<void> {
   if (program !== undefined) {
     if (!existsSync(join(program, 'main.js'))) {
-      throw new LabError(`${program} holds no main.js: name a folder with a compiled program.`);
+      throw new LabError(
+        `Could not find main.js in ${program}. Specify a directory with a compiled program.`,
+      );
     }
     await cp(program, target, { recursive: true });
     return;
   }
-  // Into the context and not into dist/: two builds at once must not mix their output.
+  // Compile into the context rather than dist/, so that concurrent builds do not interfere.
   await step('compiling the program', () =>
     run(['npx', 'tsc', '-p', 'tsconfig.build.json', '--outDir', target], { cwd: repository }),
   );
   if (!existsSync(join(target, 'main.js'))) {
-    throw new LabError('Compiling src gave no main.js: is there a src/main.ts?');
+    throw new LabError('The compiler did not produce main.js. Check that src/main.ts exists.');
   }
 }
 
-/** node_modules without the development tools, installed once for each package-lock.json. */
+/** Installs the production dependencies, cached by the contents of package-lock.json. */
 export async function productionModules(checkout: string): Promise<string> {
   const inputs = ['package-lock.json', 'package.json', '.npmrc'];
   const present = inputs.filter((name) => existsSync(join(checkout, name)));

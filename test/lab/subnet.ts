@@ -1,13 +1,13 @@
-/** Picks the address range of a lab's network: the same for the same name, unless it is taken. */
+/** Chooses a lab's subnet. A given lab name always gets the same subnet if it is free. */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { docker, type Docker } from './docker';
 
-// Outside 10.0.0.0/8, where Swarm and the examples take the addresses of overlay networks.
+// These pools avoid 10.0.0.0/8, which Swarm and the examples use for overlay networks.
 const pools = ['172.30', '172.29', '192.168'];
 const rangesPerPool = 256;
 
-/** Free /24 ranges as `a.b.c`, the preferred one for this name first. */
+/** Lists the free /24 prefixes as `a.b.c`, starting with the preferred prefix for this name. */
 export async function freeRanges(daemon: Docker, name: string): Promise<string[]> {
   const taken = [...(await dockerSubnets(daemon)), ...(await routedSubnets())];
   const first = createHash('sha256').update(name).digest()[0] ?? 0;
@@ -33,7 +33,7 @@ async function dockerSubnets(daemon: Docker): Promise<Subnet[]> {
 }
 
 async function routedSubnets(): Promise<Subnet[]> {
-  // Little-endian hexadecimal destination and mask; absent on other systems than Linux.
+  // This file exists only on Linux. Destinations and masks are in little-endian hexadecimal.
   const text = await readFile('/proc/net/route', 'utf8').catch(() => '');
   const rows = text
     .split('\n')

@@ -1,4 +1,4 @@
-/** Makes one Swarm of a lab's nodes, every node a manager, and reads its state. */
+/** Forms a Swarm in which every lab node is a manager, and reads its state. */
 import { docker, tryDocker, type Docker } from './docker';
 import { apiPort, type LabNode } from './nodes';
 import { LabError, waitFor } from './shell';
@@ -20,14 +20,14 @@ export function daemonOf(node: LabNode): Docker {
   return { host: `tcp://${node.address}:${apiPort}` };
 }
 
-/** Waits until the node's daemon answers. */
+/** Waits until the node's daemon responds. */
 export async function waitForDaemon(node: LabNode): Promise<void> {
   await waitFor(`the Docker daemon of ${node.name} at ${node.address}`, readyMaxMs, async () =>
     (await membership(node)) === null ? undefined : true,
   );
 }
 
-/** Joins all nodes into one Swarm; those that are in it already stay as they are. */
+/** Joins all nodes into one Swarm, skipping existing members. */
 export async function formSwarm(nodes: readonly LabNode[]): Promise<void> {
   const states = await Promise.all(nodes.map(membership));
   const member = nodes.find((_, index) => states[index] === 'active') ?? nodes[0];
@@ -35,7 +35,7 @@ export async function formSwarm(nodes: readonly LabNode[]): Promise<void> {
   if (!states.includes('active')) {
     await docker(daemonOf(member), ['swarm', 'init', '--advertise-addr', member.address]);
   }
-  // After a node or a network has come back Raft may elect anew.
+  // Raft may hold a new election after a node or network recovers.
   const token = await waitFor('the Swarm to have a leader', readyMaxMs, async () => {
     const ask = ['swarm', 'join-token', '--quiet', 'manager'];
     const { code, stdout } = await tryDocker(daemonOf(member), ask);
@@ -53,7 +53,9 @@ async function join(node: LabNode, member: LabNode, token: string): Promise<void
     const result = await tryDocker(daemonOf(node), [...args, member.address]);
     if (result.code === 0 || result.stderr.includes('already part of a swarm')) return;
     if (left === 1) {
-      throw new LabError(`${node.name} cannot join the Swarm of ${member.name}: ${result.stderr}`);
+      throw new LabError(
+        `${node.name} could not join the Swarm of ${member.name}: ${result.stderr}`,
+      );
     }
   }
 }
@@ -71,7 +73,7 @@ export async function waitUntilReady(nodes: readonly LabNode[]): Promise<void> {
   });
 }
 
-/** The nodes that Swarm does not count on, as one manager sees it; all, when none has a leader. */
+/** Lists the nodes that are not ready. Returns all nodes if the Swarm has no leader. */
 export async function absentNodes(nodes: readonly LabNode[]): Promise<readonly LabNode[]> {
   const manager = await answeringManager(nodes);
   const rows = manager === null ? [] : await swarmNodes(manager);
@@ -79,16 +81,16 @@ export async function absentNodes(nodes: readonly LabNode[]): Promise<readonly L
   return nodes.filter(({ name }) => !ready.includes(name));
 }
 
-/** A manager that answers right now, or null. */
+/** Returns a reachable manager, or null if there is none. */
 export async function answeringManager(nodes: readonly LabNode[]): Promise<LabNode | null> {
   const asked = nodes.map(async (node) => {
-    if ((await swarmNodes(node)).length === 0) throw new Error(`${node.name} does not answer`);
+    if ((await swarmNodes(node)).length === 0) throw new Error(`${node.name} did not respond`);
     return node;
   });
   return Promise.any(asked).catch(() => null);
 }
 
-/** The Swarm as one manager sees it; empty when it does not answer. */
+/** Lists the nodes that a manager reports. The list is empty if the manager does not respond. */
 export async function swarmNodes(manager: LabNode): Promise<SwarmNode[]> {
   const format = '{{.Hostname}}|{{.Status}}|{{.ManagerStatus}}';
   const result = await tryDocker(daemonOf(manager), ['node', 'ls', '--format', format], {
@@ -101,7 +103,7 @@ export async function swarmNodes(manager: LabNode): Promise<SwarmNode[]> {
   });
 }
 
-/** What the node itself says of its membership (active, inactive, pending, error); null without an answer. */
+/** Returns the node's own Swarm state, such as `active`, or null if it does not respond. */
 async function membership(node: LabNode): Promise<string | null> {
   const args = ['info', '--format', '{{.Swarm.LocalNodeState}}'];
   const result = await tryDocker(daemonOf(node), args, { timeoutMs: answerMaxMs });

@@ -1,6 +1,6 @@
 /**
- * Copies an image from the host's Docker into a node's, sending only the layers that the node does
- * not have. The image keeps its id, so that all nodes agree on what they run.
+ * Copies an image from the host to a node, sending only the missing layers. The image ID is
+ * preserved, so it is the same on all nodes.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
@@ -22,7 +22,7 @@ export interface SavedImage {
   readonly layerIds: readonly string[];
 }
 
-/** Writes an image to files once, for any number of nodes. */
+/** Saves an image to a cache from which any number of nodes can load it. */
 export async function saveImage(daemon: Docker, image: string): Promise<SavedImage> {
   const hostId = await docker(daemon, ['image', 'inspect', '--format', '{{.Id}}', image]);
   const folder = join(cacheDir, hostId.replace(/^sha256:/, '').slice(0, 16));
@@ -42,7 +42,7 @@ export async function saveImage(daemon: Docker, image: string): Promise<SavedIma
   return describe(image, folder);
 }
 
-/** Brings the image into a node's Docker; false when it is already there. */
+/** Loads the image into a node. Returns false if the node already has it. */
 export async function sendImage(saved: SavedImage, node: Docker): Promise<boolean> {
   const images = await imagesOf(node);
   const present = images.find((each) => each.id === saved.id);

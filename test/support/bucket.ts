@@ -11,7 +11,7 @@ import { eventually } from './eventually';
 import { freePort } from './free-port';
 
 const [ID, SECRET] = ['pgswarm', 'a+secret/with=signs'];
-/** What it lets in. */
+/** The credentials that the server accepts. */
 export const BUCKET_KEYS = `access-key-id = ${ID}\nsecret-access-key = ${SECRET}\n`;
 export const BUCKET = 'backups';
 

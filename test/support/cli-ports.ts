@@ -1,4 +1,4 @@
-/** Ports of the CLI without a Swarm: records in memory, and a cluster as the model has made it. */
+/** Fake CLI dependencies, backed by an in-memory store and a simulated cluster. */
 import { Readable } from 'node:stream';
 import { examineSwarm, type Reader } from '../../src/adapters/swarm/examine';
 import { type Images } from '../../src/adapters/swarm/images';
@@ -21,7 +21,7 @@ import { MemoryStore } from './memory-store';
 import { node } from './swarm-objects';
 import { empty, settle, withSwarm } from './world';
 
-/** Two minutes after everything that happens in the model. */
+/** The CLI's clock is two minutes later than the model's clock. */
 const NOW = new Date('2026-01-01T00:12:00.000Z');
 
 const NODES: readonly NodeSeen[] = [
@@ -30,11 +30,11 @@ const NODES: readonly NodeSeen[] = [
   node({ id: 'id-n3', hostname: 'n3', address: '192.0.2.3', labels: { rack: 'c' } }),
 ];
 
-/** A cluster in a Swarm of these nodes that is as its spec wants it, in the model. */
+/** Simulates a cluster on these nodes until it matches its spec. */
 export const running = (spec: Spec): Situation =>
   settle(withSwarm(empty(spec), { nodes: NODES })).situation;
 
-/** Keeps what is printed, both streams in their order, as a person sees it. */
+/** Records stdout and stderr interleaved, as they would appear in a terminal. */
 export function recordingOutput(answer: string | null = null): Output & { text(): string } {
   const lines: string[] = [];
   return {
@@ -50,27 +50,27 @@ export function recordingOutput(answer: string | null = null): Output & { text()
 
 export interface World {
   readonly store: MemoryStore;
-  /** null: no operator answers. */
+  /** Null simulates an unreachable operator. */
   readonly situation: Situation | null;
-  /** By service; without it there are none. */
+  /** The logs, keyed by service name. */
   readonly logs?: Readonly<Record<string, string>>;
-  /** What the operators' volumes have; without it no operator answers. */
+  /** Returns the stored event history. If omitted, history requests fail. */
   readonly history?: (since: string | null) => Promise<readonly HistoryEntry[]>;
   readonly credentials?: OperatorClient['credentials'];
-  /** Docker's, by name. */
+  /** The Docker secrets, keyed by name. */
   readonly secrets?: Map<string, string>;
-  /** For `pgswarm doctor` alone; without it no Docker answers. */
+  /** The Docker API for `doctor` and `init`. If omitted, their queries fail. */
   readonly docker?: Reader;
-  /** Variables of the images that this Docker has. */
+  /** The environment variables of each local image. */
   readonly images?: Readonly<Record<string, readonly string[]>>;
-  /** What the operator and the instances have done by the next look; nothing when it is left out. */
+  /** Advances the simulation between two status requests. If omitted, the cluster never changes. */
   readonly acts?: (situation: Situation) => Situation;
 }
 
-/** Everything that there is to do. */
+/** Advances the simulation until no work remains. */
 export const acts = (situation: Situation): Situation => settle(situation).situation;
 
-/** Time passes at once. */
+/** Creates a clock whose pauses return immediately. */
 function hasty(): CliPorts['clock'] {
   let nowMs = 0;
   return {
@@ -91,7 +91,7 @@ const EMPTY_SWARM: SwarmSeen = {
   tasks: [],
 };
 
-/** A Swarm in which this cluster runs; null for one with nothing in it, not even an operator. */
+/** Creates a Swarm that runs this cluster. Null creates an empty Swarm without an operator. */
 export async function world(situation: Situation | null): Promise<World> {
   const store = new MemoryStore();
   if (situation !== null) {
@@ -102,7 +102,7 @@ export async function world(situation: Situation | null): Promise<World> {
   return { store, situation };
 }
 
-/** The situation that follows, with its state in the store; only the store has the verbs' writes. */
+/** Advances the simulation from the stored state, which includes changes made by CLI commands. */
 async function actOn({ store, acts }: World, situation: Situation): Promise<Situation> {
   const record = await store.read<ClusterState>(stateRecordName(situation.record.spec.cluster));
   if (acts === undefined || record === null) return situation;
@@ -111,7 +111,7 @@ async function actOn({ store, acts }: World, situation: Situation): Promise<Situ
   return after;
 }
 
-/** As Docker sends it: a header before each piece. */
+/** Adds the frame header of Docker's multiplexed log stream. */
 function framed(text: string | undefined): Promise<NodeJS.ReadableStream> | undefined {
   if (text === undefined) return undefined;
   const header = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);

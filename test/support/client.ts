@@ -1,6 +1,6 @@
 /**
- * The client of the fault matrix: several writers that follow the primary, and one that stays with
- * the server that was primary in the beginning. It keeps the whole history and judges it.
+ * The fault matrix's client. Several writers follow the primary, and one stays pinned to the
+ * original primary. The client records and evaluates the outcome of every write.
  */
 import { gapOfAll, merged, twoWriters, type TwoWriters } from './history';
 import { parseLibpqUri } from './libpq-uri';
@@ -10,31 +10,31 @@ import { Writer, type WriterOptions } from './writer';
 import { countOf, gapsIn, type Attempt, type Gap } from './writes';
 
 export interface ClientOptions {
-  /** Names every server, and asks for the one that accepts writes. */
+  /** A URI that lists all servers and selects the writable server. */
   readonly uri: string;
   readonly table: string;
   readonly writers?: number;
-  /** What else it allows a server, where the machine has other things to do: gaps are longer then. */
+  /** Longer timeouts for a busy machine. They increase the measured downtime. */
   readonly patience?: Pick<WriterOptions, 'connectTimeoutMs' | 'answerTimeoutMs'>;
-  /** Of the stubborn one: see there. Null: without it. */
+  /** Options for the pinned client, or null to run without it. */
   readonly stubborn: Pick<StubbornOptions, 'daemon' | 'image' | 'beside'> | null;
 }
 
-/** What became of all writes. */
+/** The outcome of all writes. */
 export interface Judgement extends TwoWriters {
   readonly acknowledged: number;
   readonly unknown: number;
-  /** Acknowledged writes that the present primary does not have. */
+  /** The number of acknowledged writes that are missing on the current primary. */
   readonly lost: number;
-  /** Writes without an answer that it does not have either. */
+  /** The number of writes that got no response and are missing on the current primary. */
   readonly absent: number;
-  /** Rows in its table, of this client alone. */
+  /** The number of rows in this client's table. */
   readonly rows: number;
 }
 
 const writersDefault = 4;
 const judgeMaxMs = 60_000;
-/** Short, so that the gap is the cluster's and not the client's: the writers do not ask in step. */
+/** Short timeouts ensure that the measured downtime reflects the cluster, not the client. */
 const impatience = { intervalMs: 10, connectTimeoutMs: 300, answerTimeoutMs: 1000, retryMs: 25 };
 
 export class WritingClient {
@@ -54,7 +54,7 @@ export class WritingClient {
   /** Resolves when every writer has written. */
   async start(): Promise<void> {
     const [first, ...others] = this.#writers;
-    await first?.start(); // Makes the table.
+    await first?.start(); // The first writer creates the table.
     await Promise.all(others.map((writer) => writer.start()));
     this.#stubborn = await this.#stay();
   }
@@ -67,12 +67,12 @@ export class WritingClient {
     return performance.now();
   }
 
-  /** Who acknowledged the last write, as `host:port`. */
+  /** The server that acknowledged the last write, as `host:port`. */
   get server(): string | null {
     return this.#writers[0]?.server ?? null;
   }
 
-  /** Resolves when each writer has got so many more writes through. */
+  /** Resolves when each writer has committed `count` more writes. */
   async waitForWrites(count: number, timeoutMs?: number): Promise<void> {
     await Promise.all(this.#writers.map((writer) => writer.waitForWrites(count, timeoutMs)));
   }
@@ -82,18 +82,18 @@ export class WritingClient {
     return firstOf(this.#writers.map((writer) => writer.waitForOtherServer(than, timeoutMs)));
   }
 
-  /** Resolves with the first write that was sent after this moment and got through. */
+  /** Resolves with the first acknowledged write that was sent after `sinceMs`. */
   waitForWriteSince(sinceMs: number, timeoutMs: number): Promise<Attempt> {
     return firstOf(this.#writers.map((writer) => writer.waitForWriteSince(sinceMs, timeoutMs)));
   }
 
-  /** Longest time in which no writer got anything through; the stubborn one is not asked. */
+  /** Returns the longest period without a successful write, ignoring the pinned client. */
   longestGap(sinceMs: number, untilMs: number = this.now()): Gap {
     const histories = this.#writers.map(({ attempts }) => attempts);
     return gapOfAll(histories, { sinceMs, untilMs });
   }
 
-  /** Every time in which no writer got anything through, if it was longer than so much. */
+  /** Lists all periods longer than `durationMs` without a successful write. */
   gapsOver(durationMs: number, sinceMs: number, untilMs: number = this.now()): Gap[] {
     const history = merged(this.#writers.map(({ attempts }) => attempts));
     return gapsIn(history, { sinceMs, untilMs }).filter((gap) => gap.durationMs > durationMs);
@@ -104,7 +104,7 @@ export class WritingClient {
     return this.#writers.reduce((sum, { attempts }) => sum + countOf(attempts, 'unknown'), 0);
   }
 
-  /** Whether any writer got something through in this time. */
+  /** Whether any write succeeded during this period. */
   hasWritten(sinceMs: number, untilMs: number): boolean {
     return this.#writers.some(({ attempts }) =>
       attempts.some(
@@ -114,7 +114,7 @@ export class WritingClient {
     );
   }
 
-  /** Reads the present primary's table, after the end. */
+  /** Compares the recorded writes with the current primary's table. Call this after `stop`. */
   async judge(): Promise<Judgement> {
     const attempts = merged(this.#clients().map((client) => client.attempts));
     const options = {
@@ -157,7 +157,7 @@ export class WritingClient {
   }
 }
 
-/** The first to succeed; when none does, the first one's failure. */
+/** Resolves with the first success. If all promises fail, rejects with the first error. */
 function firstOf<T>(waiting: readonly Promise<T>[]): Promise<T> {
   return Promise.any(waiting).catch((error: unknown) => {
     throw error instanceof AggregateError ? error.errors[0] : error;

@@ -1,4 +1,4 @@
-/** A Docker on this machine that has images, over HTTP: it builds, fetches, sends and loads them. */
+/** A fake Docker HTTP API that builds, pulls, pushes and loads images. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -18,15 +18,15 @@ export const image = (layer: string, ...Env: readonly string[]): Image => ({
 
 export class DockerImages {
   images: Record<string, Image> = {};
-  /** What registries have. */
+  /** The images that are available in registries. */
   registry: Record<string, Image> = {};
-  /** Names of the Swarm's nodes; this is the first. */
+  /** The names of the Swarm's nodes. This daemon is the first node. */
   nodes: readonly string[] = ['n1'];
-  /** What a build says after its first step; the last message may be an error. */
+  /** The messages that a build emits after its first step. The last one may be an error. */
   says: readonly object[] = [];
-  /** `POST /path?query` with its header X-Registry-Auth, decoded. */
+  /** The POST requests received, each with its decoded X-Registry-Auth header. */
   readonly requests: { readonly call: string; readonly auth: unknown }[] = [];
-  /** The files that the last build was given, with their contents. */
+  /** The files in the last build context, with their contents. */
   context: Record<string, string> = {};
   #port = 0;
   readonly #server = createServer((request, response) => void this.#answer(request, response));
@@ -62,7 +62,7 @@ export class DockerImages {
     const messages = this.#messages(path, url.searchParams, body);
     if (messages !== null) {
       response.writeHead(200, { 'content-type': 'application/json' });
-      // Wherever a line may be cut on its way.
+      // Split the response, because a line can span network chunks.
       const text = messages.map((message) => `${JSON.stringify(message)}\r\n`).join('');
       response.write(text.slice(0, text.length / 2));
       response.end(text.slice(text.length / 2));
@@ -106,7 +106,7 @@ export class DockerImages {
   }
 }
 
-/** By the program that people have. */
+/** Extracts with the system's tar, to verify that the archive is in the standard format. */
 function unpacked(tar: Buffer): Record<string, string> {
   const options = { input: tar, maxBuffer: 1e9, encoding: 'utf8' } as const;
   const names = execFileSync('tar', ['-t'], options).trim().split('\n');

@@ -1,4 +1,4 @@
-/** A Docker on this machine that knows one service, over HTTP: as much of its API as installing takes. */
+/** A fake Docker HTTP API with one service. It implements only what installation requires. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -7,7 +7,7 @@ import { type ServiceSpec } from '../../src/core/installation/service-spec';
 export interface Request {
   readonly call: string;
   readonly body: unknown;
-  /** Header X-Registry-Auth, decoded. */
+  /** The decoded X-Registry-Auth header. */
   readonly auth: unknown;
 }
 
@@ -17,7 +17,7 @@ interface Task {
   readonly error?: string;
 }
 
-/** What becomes of the tasks of a spec, and of an update. */
+/** Determines the task states and update status that result from a service spec. */
 export type Fate = (spec: ServiceSpec) => {
   readonly tasks: readonly Task[];
   readonly update?: string;
@@ -27,18 +27,18 @@ export class DockerService {
   spec: ServiceSpec | null = null;
   fate: Fate = () => ({ tasks: [{ node: 'n1', state: 'running' }] });
   secrets: Record<string, string> = {};
-  /** Their values and labels, by name, of those that were made here. */
+  /** The data and labels of the secrets created through this API, keyed by name. */
   readonly made = new Map<string, { readonly Data: string; readonly Labels?: object }>();
-  /** So many changes are still made; then this Docker is gone. */
+  /** The number of write requests to accept before simulating an outage. */
   changesLeft = Infinity;
-  /** Digests that a registry has, by image. */
+  /** The registry's digest for each image. */
   digests: Record<string, string> = {};
   images: Record<string, string> = {};
-  /** Of the servers of clusters. */
+  /** The images that the clusters' servers use. */
   serverImages: readonly string[] = [];
-  /** What has changed something. */
+  /** The POST requests received so far. */
   readonly requests: Request[] = [];
-  /** Somebody else changes the service before so many updates. */
+  /** The number of updates that will fail because of a simulated concurrent change. */
   rivals = 0;
   #before: ServiceSpec | null = null;
   #version = 1;

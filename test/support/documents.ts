@@ -1,4 +1,4 @@
-/** Builders for what users write, so that a row of a test shows only what matters. */
+/** Builders for cluster files, so that each test specifies only the relevant fields. */
 import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
 
 type SpecPart = PostgresCluster['spec'];
@@ -9,7 +9,7 @@ export const server = (name: string, hostname: string, port?: number): Server =>
   ...(port === undefined ? {} : { port }),
 });
 
-/** A sound cluster of two servers, with the fields of its spec replaced. */
+/** Builds a valid two-server cluster file with the given overrides in `spec`. */
 export const document = (changes: Partial<SpecPart> = {}, name = 'orders'): PostgresCluster => ({
   apiVersion: 'pgswarm.dev/v1',
   kind: 'PostgresCluster',
@@ -23,6 +23,6 @@ export const document = (changes: Partial<SpecPart> = {}, name = 'orders'): Post
   },
 });
 
-/** The same with fields of `spec.postgres`. */
+/** Builds a valid two-server cluster file with the given overrides in `spec.postgres`. */
 export const withPostgres = (changes: Partial<SpecPart['postgres']>): PostgresCluster =>
   document({ postgres: { version: 17, ...changes } });

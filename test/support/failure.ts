@@ -1,6 +1,6 @@
 import { messageOf, OperatingError } from '../../src/core/errors';
 
-/** The operating error with which an effect fails; anything else fails the test. */
+/** Returns the OperatingError that the promise rejects with. Any other outcome fails the test. */
 export async function failureOf(effect: Promise<unknown>): Promise<OperatingError> {
   try {
     await effect;
@@ -8,5 +8,5 @@ export async function failureOf(effect: Promise<unknown>): Promise<OperatingErro
     if (error instanceof OperatingError) return error;
     throw new Error(`not an operating error: ${messageOf(error)}`, { cause: error });
   }
-  throw new Error('it should not have worked');
+  throw new Error('expected the operation to fail, but it succeeded');
 }

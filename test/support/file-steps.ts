@@ -1,11 +1,10 @@
 /**
- * Watches what is done to files, step by step, and may let the world end at one of them: a step that
- * never ends is the last one of a process that was killed.
+ * Records file system operations, and can simulate a crash at any operation by never completing it.
  */
 import { promises as files } from 'node:fs';
 
 export interface Ending {
-  /** The first one is 1. */
+  /** Steps are numbered from 1. */
   readonly step: number;
   readonly moment: 'before' | 'after';
 }
@@ -23,11 +22,11 @@ const HANDLE_NAMES = ['read', 'write', 'sync', 'close'];
 
 export class FileSteps {
   readonly steps: Step[] = [];
-  /** Resolves when the world has ended. */
+  /** Resolves when the simulated crash occurs. */
   readonly reached: Promise<void>;
   readonly #ending: Ending | null;
   readonly #originals = new Map<string, Call>();
-  /** The kernel closes what a killed process has open. */
+  /** Closes the open files, as the kernel would for a killed process. */
   readonly #closing: Call[] = [];
   #reach: () => void = () => undefined;
 

@@ -1,11 +1,11 @@
-/** Ports for servers of tests. */
+/** Allocates ports for test servers. */
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 
 /**
- * Nobody listens there now, and nobody's connection will begin there by chance, not even while the
- * server that is to have it is restarted: it is below the kernel's ephemeral ports.
+ * Returns an unused port below the ephemeral range, so that no outgoing connection can take it
+ * while the test server is restarting.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
@@ -16,9 +16,9 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** Ports that will be used, though perhaps later. */
+/** Ports that have been allocated but may not be bound yet. */
 const given = new Set<number>();
-/** Files of tests that run beside each other have every eighth port each. */
+/** Each parallel test worker uses every eighth port, to avoid collisions. */
 const LANES = 8;
 const LANE = Number(process.env['MOCHA_WORKER_ID'] ?? 0) % LANES;
 

@@ -1,15 +1,17 @@
-/** Judges what several clients wrote around one fault: pure, from their attempts alone. */
+/** Pure functions that evaluate the writes of several clients during a fault. */
 import { longestGap, type Attempt, type Gap, type TimeWindow } from './writes';
 
-/** Two servers that acknowledged writes in the same time. */
+/** Evidence that two servers acknowledged writes at the same time. */
 export interface TwoWriters {
-  /** Writes that an old primary acknowledged after a later one had acknowledged its first. */
+  /** The number of writes that an old primary acknowledged after a newer primary's first write. */
   readonly lateWrites: number;
-  /** Those of them that were not even sent before that: new work for the old primary. */
+  /** The number of late writes that were also sent after the newer primary's first write. */
   readonly newLateWrites: number;
-  /** From the first of them to the last, at least a millisecond for one; 0 without any. */
+  /**
+   * The time from the first to the last late write. It is at least 1 ms, or 0 if there are none.
+   */
   readonly durationMs: number;
-  /** Timelines on which more than one server acknowledged: never, whatever the times are. */
+  /** Timelines on which more than one server acknowledged writes. This must always be empty. */
   readonly sharedTimelines: readonly number[];
 }
 
@@ -17,17 +19,17 @@ interface Acknowledged extends Attempt {
   readonly timeline: number;
 }
 
-/** The attempts of several clients as one history, in the order in which they ended. */
+/** Merges the attempts of several clients in order of completion. */
 export const merged = (histories: readonly (readonly Attempt[])[]): Attempt[] =>
   histories.flat().sort((a, b) => a.endedAtMs - b.endedAtMs);
 
-/** The longest time in which none of the clients got a write through. */
+/** Returns the longest period in which no client wrote successfully. */
 export const gapOfAll = (histories: readonly (readonly Attempt[])[], window: TimeWindow): Gap =>
   longestGap(merged(histories), window);
 
 /**
- * Every change of primary begins a new timeline, so an acknowledged write on an older one is late:
- * nobody may acknowledge there any more. A restart in place goes on with its timeline.
+ * Detects split-brain. Each promotion starts a new timeline, after which no write may be
+ * acknowledged on an older timeline. A restart in place keeps the same timeline.
  */
 export function twoWriters(attempts: readonly Attempt[]): TwoWriters {
   const acknowledged = attempts.filter(isAcknowledged);

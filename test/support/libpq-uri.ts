@@ -1,6 +1,6 @@
 /**
- * Reads a libpq connection URI with several hosts (manual: "Connection URIs"), which node-pg cannot:
- * it knows one host only, and no `target_session_attrs`.
+ * Parses a multi-host libpq URI (PostgreSQL manual: "Connection URIs"). node-postgres supports
+ * neither multiple hosts nor `target_session_attrs`.
  */
 
 /** One of the servers that a URI names. */
@@ -9,7 +9,7 @@ export interface Host {
   readonly port: number;
 }
 
-/** What `target_session_attrs` may ask for. */
+/** The valid values of `target_session_attrs`. */
 export const SESSION_ATTRIBUTES = [
   'any',
   'read-write',
@@ -26,9 +26,9 @@ export interface LibpqUri {
   readonly password: string | null;
   readonly database: string | null;
   readonly targetSessionAttributes: SessionAttributes;
-  /** Null when the URI names none, or asks to wait without end. */
+  /** Null if the URI omits or disables the timeout. */
   readonly connectTimeoutMs: number | null;
-  /** Every parameter after the question mark. */
+  /** All query parameters. */
   readonly parameters: Readonly<Record<string, string>>;
 }
 
@@ -38,7 +38,7 @@ const HOST = /^(?:\[(?<address>[^\]]+)\]|(?<name>[^:[\]]*))(?::(?<port>\d*))?$/;
 const PORT_DEFAULT = 5432;
 const PORT_MAX = 65_535;
 
-/** A URI's parts; a text that is none is an error which does not repeat it, for its password. */
+/** Parses a URI. Errors do not quote the URI, because it may contain a password. */
 export function parseLibpqUri(text: string): LibpqUri {
   const parts = SHAPE.exec(text.trim())?.groups;
   if (parts === undefined) throw new Error('not a libpq URI: postgresql://user@host/database');
@@ -63,7 +63,7 @@ function parseHost(text: string): Host {
   return { host, port };
 }
 
-/** Not URLSearchParams: libpq does not read `+` as a space. */
+/** URLSearchParams is unsuitable because libpq does not decode `+` as a space. */
 function parseParameters(query: string): Readonly<Record<string, string>> {
   const pairs = query.split('&').filter((pair) => pair !== '');
   return Object.fromEntries(

@@ -1,9 +1,9 @@
-/** The store without a Swarm: the same compare-and-set, and faults on request. */
+/** An in-memory store with Swarm's compare-and-set semantics and optional fault injection. */
 import { recordToStore, upgradedRecord } from '../../src/core/earlier-records';
 import { OperatingError } from '../../src/core/errors';
 import { type Store, type StoredRecord } from '../../src/core/ports';
 
-/** Of whichever version. */
+/** Upgrades a record from any earlier format, as the real store does. */
 const asRead = (record: StoredRecord<unknown>): StoredRecord<unknown> => ({
   ...record,
   value: upgradedRecord(record.name, record.value),
@@ -39,7 +39,7 @@ export class MemoryStore implements Store {
     return Promise.resolve();
   }
 
-  /** What is in it at this moment, by the first group of the pattern. */
+  /** Returns the current values of matching records, keyed by the pattern's first capture group. */
   now<T>(name: RegExp): ReadonlyMap<string, T> {
     const found = [...this.#records.values()].flatMap((record): [string, T][] => {
       const key = name.exec(record.name)?.[1];
@@ -56,13 +56,13 @@ export class MemoryStore implements Store {
   }
 }
 
-/** How a connection to the store behaves; may be changed at any time. */
+/** Controls a simulated connection to the store. Tests may change it at any time. */
 export interface Connection {
-  /** `silent`: nothing arrives. `deaf`: writes arrive, their answers do not. */
+  /** `silent` drops requests. `deaf` executes requests but drops the responses. */
   state: 'open' | 'silent' | 'deaf';
 }
 
-/** One client's way to a store. */
+/** Wraps a store in one client's simulated connection. */
 export function through(store: Store, connection: Connection): Store {
   const never = new Promise<never>(() => undefined);
   const call = <T>(act: () => Promise<T>): Promise<T> => {

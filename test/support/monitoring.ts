@@ -1,4 +1,4 @@
-/** The files for Prometheus and Grafana, read for tests. */
+/** Loads the Prometheus and Grafana files for tests. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { load } from 'js-yaml';
@@ -23,7 +23,7 @@ export function alertRules(): readonly AlertRule[] {
   return groups.flatMap(({ rules }) => rules);
 }
 
-/** Names of metrics in any text, each once. */
+/** Lists the distinct metric names that occur in a text. */
 export const metricsNamedIn = (text: string): readonly string[] => [
   ...new Set(text.match(/\b(?:pgswarm_(?:cluster|server|operator|instance)|process|nodejs)_\w+/g)),
 ];

@@ -1,6 +1,6 @@
 /**
- * An application that knows one address and nothing of the cluster: it writes one row after the other on
- * one connection, and connects again when that has ended.
+ * Simulates an application that uses a single address and is unaware of the cluster. It inserts
+ * rows sequentially on one connection and reconnects after an error.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
@@ -13,16 +13,16 @@ export interface PlainClientOptions {
   readonly uri: string;
   readonly table: string;
   readonly name: string;
-  /** Between two rows. */
+  /** The pause between inserts. */
   readonly pauseMs?: number;
-  /** After an error. */
+  /** The delay before retrying after an error. */
   readonly retryMs?: number;
 }
 
-/** Of an acknowledged row. */
+/** The timing of an acknowledged insert. */
 export interface PlainAnswer {
   readonly atMs: number;
-  /** Since the client wanted to write, with all that it had to try again. */
+  /** The total time that the insert took, including retries. */
   readonly waitMs: number;
 }
 
@@ -47,20 +47,20 @@ export class PlainClient {
     await this.#loop;
   }
 
-  /** So many rows more are acknowledged. */
+  /** Waits until `count` more rows have been acknowledged. */
   async untilWritten(count: number): Promise<void> {
     const until = this.acknowledged.length + count;
     for (const giveUpAtMs = performance.now() + WRITTEN_MAX_MS; this.acknowledged.length < until;) {
       if (performance.now() > giveUpAtMs) {
         throw new Error(
-          `${this.#options.name} writes nothing: ${this.errors.slice(-3).join('; ')}`,
+          `timed out waiting for ${this.#options.name} to write: ${this.errors.slice(-3).join('; ')}`,
         );
       }
       await sleep(RETRY_MS);
     }
   }
 
-  /** Of those whose answer came later than `sinceMs`. */
+  /** Returns the slowest insert that was acknowledged after `sinceMs`. */
   longestWait(sinceMs: number): PlainAnswer | null {
     const later = this.answers.filter(({ atMs }) => atMs > sinceMs);
     return later.toSorted((a, b) => b.waitMs - a.waitMs)[0] ?? null;

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 
 /**
- * A busy machine holds anything up now and then, but hardly three times in a row. What waits for
- * something that it need not wait for is late each time.
+ * A busy machine can delay any one attempt, but rarely three in a row. Code that waits
+ * unnecessarily is slow on every attempt.
  */
 const ATTEMPTS = 3;
 
-/** What is measured, in milliseconds, is below this at least once. */
+/** Asserts that at least one measurement is below `maxMs`. */
 export async function expectQuick(maxMs: number, measure: () => Promise<number>): Promise<void> {
   const measured: number[] = [];
   while (measured.length < ATTEMPTS) {
@@ -16,7 +16,7 @@ export async function expectQuick(maxMs: number, measure: () => Promise<number>)
   expect(Math.min(...measured), `of ${measured.map(Math.round).join(', ')} ms`).to.be.below(maxMs);
 }
 
-/** How long this takes. */
+/** Returns the duration of `work` in milliseconds. */
 export async function msOf(work: () => unknown): Promise<number> {
   const beganAtMs = performance.now();
   await work();

@@ -1,6 +1,6 @@
 /**
- * Connects to whichever of several servers is fit for a session: all are asked at once, each again
- * and again with a short timeout, and the first that fits wins. A silent server delays nobody.
+ * Connects to the first suitable server. All servers are tried concurrently and repeatedly with a
+ * short timeout, so an unresponsive server causes no delay.
  */
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,27 +9,27 @@ import { type Host, type LibpqUri, type SessionAttributes } from './libpq-uri';
 
 export interface RaceOptions {
   readonly connectTimeoutMs: number;
-  /** A statement without an answer for this long is given up. */
+  /** The timeout for each statement. */
   readonly answerTimeoutMs: number;
-  /** Pause before a server that does not fit, or cannot be reached, is asked again. */
+  /** The delay before retrying an unsuitable or unreachable server. */
   readonly retryMs: number;
   readonly signal: AbortSignal;
 }
 
-/** A connection that knows whether it is still there. */
+/** A connection that tracks whether it has been lost. */
 export interface Session {
   /** `host:port`, as in the URI. */
   readonly server: string;
   readonly client: Client;
   readonly isLost: () => boolean;
-  /** Ends it without asking the server. */
+  /** Closes the socket without notifying the server. */
   readonly close: () => void;
 }
 
-/** `host:port`; servers are told apart by it everywhere. */
+/** Returns `host:port`, which identifies a server throughout the tests. */
 export const serverOf = ({ host, port }: Host): string => `${host}:${port}`;
 
-/** A session on the first server that fits `target_session_attrs`; rejects only when aborted. */
+/** Connects to the first server that satisfies `target_session_attrs`. Rejects only if aborted. */
 export async function raceForSession(uri: LibpqUri, options: RaceOptions): Promise<Session> {
   const race = new AbortController();
   const signal = AbortSignal.any([race.signal, options.signal]);
@@ -43,10 +43,10 @@ export async function raceForSession(uri: LibpqUri, options: RaceOptions): Promi
   }
 }
 
-/** Each attempt costs a server that is being stopped a process: what is measured must not be made slower. */
+/** The maximum backoff factor. Each attempt forks a backend, which slows the measured shutdown. */
 const PATIENCE_MAX = 5;
 
-/** Over one connection as long as it lasts: a standby may become what is wanted at any moment. */
+/** Keeps the connection open while waiting, because a standby may be promoted at any time. */
 async function insist(uri: LibpqUri, host: Host, options: RaceOptions): Promise<Session> {
   for (let patience = 1; ; patience = Math.min(patience + 1, PATIENCE_MAX)) {
     options.signal.throwIfAborted();
@@ -60,7 +60,7 @@ async function insist(uri: LibpqUri, host: Host, options: RaceOptions): Promise<
       }
       if (!options.signal.aborted) return session;
     } catch {
-      // Refused, silent or gone: the next connection may find it otherwise.
+      // The connection was refused, timed out or was lost. Retry with a new connection.
     } finally {
       options.signal.removeEventListener('abort', session.close);
     }
@@ -73,7 +73,7 @@ const rest = ({ retryMs, signal }: RaceOptions): Promise<void> =>
   sleep(retryMs, undefined, { signal });
 
 function prepare(uri: LibpqUri, host: Host, options: RaceOptions): Session {
-  // Our own socket: node-pg cannot be told to give up a connection that is being made.
+  // Supply the socket, because node-postgres cannot abort a connection attempt.
   const socket = new Socket();
   const client = new Client({
     ...host,
@@ -98,9 +98,8 @@ function prepare(uri: LibpqUri, host: Host, options: RaceOptions): Session {
 }
 
 /**
- * On a standby it returns when that is promoted, or after half a second; on a primary at once. PostgreSQL looks
- * every few milliseconds, which costs next to nothing; questions from here would take processor time from what is
- * waited for.
+ * Returns when the server is a primary, or after half a second. Polling inside PostgreSQL is cheap,
+ * whereas repeated queries would take CPU time from the promotion being measured.
  */
 const UNTIL_PROMOTED = `do $$
 begin
@@ -113,7 +112,7 @@ end $$`;
 const ROLE = `select pg_is_in_recovery() as "isStandby",
   pg_is_in_recovery() or current_setting('default_transaction_read_only')::bool as "isReadOnly"`;
 
-/** As libpq decides (manual: "target_session_attrs"); a preference is as good as no demand here. */
+/** Evaluates `target_session_attrs` like libpq, except that `prefer-standby` accepts any server. */
 async function fits(client: Client, wanted: SessionAttributes): Promise<boolean> {
   if (wanted === 'any' || wanted === 'prefer-standby') return true;
   const { rows } = await client.query<{ isStandby: boolean; isReadOnly: boolean }>(ROLE);

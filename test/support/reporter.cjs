@@ -1,6 +1,6 @@
 /**
- * Mocha's spec reporter; besides, each suite leaves a file of its figures, one of its failures, which
- * `npm test` puts at the end of everything that is printed, and one with the names of their files.
+ * Extends Mocha's spec reporter to write each suite's totals, failures and failed file names to
+ * `.build`. `npm test` repeats the failures at the end of its output.
  */
 const { mkdirSync, writeFileSync } = require('node:fs');
 const { relative } = require('node:path');

@@ -1,6 +1,6 @@
 /**
- * What `docker stack deploy` makes of a service in stack files, as far as ours use them: merged as
- * Docker merges them, then converted field by field (docker/cli, `cli/compose/convert/service.go`).
+ * Reproduces how `docker stack deploy` merges stack files and converts a service, for the fields
+ * that pgswarm uses (docker/cli, `cli/compose/convert/service.go`).
  */
 import { readFileSync } from 'node:fs';
 import { load } from 'js-yaml';
@@ -11,14 +11,14 @@ type Fields = Readonly<Record<string, Value>>;
 
 export interface Stack {
   readonly service: unknown;
-  /** By the name that the files give them. */
+  /** The networks, keyed by their names in the stack files. */
   readonly networks: Readonly<Record<string, unknown>>;
 }
 
 export interface StackOptions {
   readonly stack: string;
   readonly service: string;
-  /** Variables in the files that are set; the others have the files' own defaults. */
+  /** Values to substitute. Other variables use the defaults in the stack files. */
   readonly variables?: Readonly<Record<string, string>>;
   /** Ids of secrets by name. */
   readonly secrets?: Readonly<Record<string, string>>;
@@ -45,7 +45,7 @@ const substituted = (text: string, variables: StackOptions['variables'] = {}): s
     (_, name: string, usual: string) => variables[name] ?? usual,
   );
 
-/** Maps by their names, lists one after the other, and of single values the later one. */
+/** Merges maps by key and concatenates lists. For scalars, the later value wins. */
 function merged(one: Value, other: Value): Value {
   if (Array.isArray(one) && Array.isArray(other)) {
     return [...(one as Value[]), ...(other as Value[])];
@@ -73,7 +73,7 @@ const networkOf = (network: Fields, options: StackOptions): unknown => ({
   ...driverOptions((network['driver_opts'] ?? {}) as Fields),
 });
 
-/** An MTU of 1500 is what Docker takes without one. */
+/** Omits an MTU of 1500, which is Docker's default. */
 function driverOptions(given: Fields): object {
   const options = Object.entries(given).filter(([, value]) => value !== 1500);
   return options.length === 0 ? {} : { Options: Object.fromEntries(options) };
@@ -151,7 +151,7 @@ function serviceOf(
 const nanoseconds = (text: string): number => Number(/^(\d+)s$/.exec(text)![1]) * 1e9;
 const bytes = (text: string): number => Number(/^(\d+)M$/.exec(text)![1]) * 1024 ** 2;
 
-/** The fields that our files have. */
+/** The service fields that pgswarm's stack files use. */
 interface ComposeService {
   readonly image: string;
   readonly command: readonly string[];

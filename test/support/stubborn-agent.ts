@@ -1,10 +1,10 @@
 /**
- * Runs beside one server: a client that writes to it over one connection, never gives up waiting for
- * an answer, and connects again to the same server only. Prints one line of JSON for every write
- * that has ended, with times of the machine's monotonic clock, which all of its containers share.
+ * A client that runs on a server's node and writes only to that server, with no statement timeout.
+ * It prints one line of JSON per completed write. Times come from the host's monotonic clock, which
+ * all containers share.
  *
- * One self-contained file: it is compiled and handed to `node -e`. From the image it takes only
- * Node and node-pg.
+ * This file must be self-contained, because it is compiled and passed to `node -e`. It needs only
+ * Node.js and node-postgres from the image.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, DatabaseError } from 'pg';
@@ -24,7 +24,7 @@ const table = process.env['STUBBORN_TABLE'] ?? '';
 const run = process.env['STUBBORN_RUN'] ?? '';
 const intervalMs = 5;
 const connectTimeoutMs = 1000;
-/** A server that starts again has better to do than to refuse us. */
+/** The delay avoids flooding a restarting server with connection attempts. */
 const reconnectMs = 50;
 
 const text = `insert into ${table} (run, id) values ($1, $2)
@@ -34,7 +34,7 @@ const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
 async function connect(): Promise<Client | null> {
   const client = new Client({ connectionString, connectionTimeoutMillis: connectTimeoutMs });
-  client.on('error', () => undefined); // The next query says it.
+  client.on('error', () => undefined); // The next query reports the error.
   try {
     await client.connect();
     return client;
@@ -50,7 +50,7 @@ async function write(client: Client, id: number): Promise<Line> {
     const timeline = Number.parseInt(rows[0]?.timeline ?? '', 16);
     return { id, sentAtMs, endedAtMs: nowMs(), outcome: 'acknowledged', timeline, problem: null };
   } catch (error) {
-    // Only an error of the statement says that nothing was committed; a fatal one may come later.
+    // Only severity ERROR proves that nothing was committed. FATAL can occur after the commit.
     const isRefusal = error instanceof DatabaseError && error.severity === 'ERROR';
     const outcome = isRefusal ? 'refused' : 'unknown';
     const problem = (error as Error).message;

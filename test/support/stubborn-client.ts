@@ -1,7 +1,6 @@
 /**
- * A client that stays with one server whatever happens: what it gets acknowledged while others write
- * elsewhere is the time with two writers. It shares the network of the server's node, so that it
- * reaches the server even when the node is cut off from everybody.
+ * A client that stays pinned to one server to detect split-brain. It shares the network namespace
+ * of the server's node, so it can reach the server even during a partition.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,24 +18,24 @@ import { type Attempt } from './writes';
 
 export interface StubbornOptions {
   readonly daemon: Docker;
-  /** Container on whose network the client lives. */
+  /** The container whose network namespace the client shares. */
   readonly beside: string;
   readonly image: string;
-  /** Names the server alone. */
+  /** A URI that lists only the pinned server. */
   readonly uri: LibpqUri;
-  /** Must exist. */
+  /** The table must already exist. */
   readonly table: string;
 }
 
 const startMaxMs = 20_000;
-/** The agent's clock is the machine's; ours began with this process. */
+/** Converts from the host's monotonic clock to the time since this process started. */
 const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 let started = 0;
 
 export class StubbornClient {
   readonly #options: StubbornOptions;
   readonly #server: string;
-  /** Tells its rows from those of others. */
+  /** Distinguishes this client's rows from those of other clients. */
   readonly run: string;
   readonly #container: string;
   readonly #child: ChildProcessByStdio<Writable, Readable, null>;
@@ -45,7 +44,7 @@ export class StubbornClient {
   private constructor(options: StubbornOptions, program: string) {
     this.#options = options;
     const [host] = options.uri.hosts;
-    if (host === undefined) throw new Error('a stubborn client needs a server');
+    if (host === undefined) throw new Error('the pinned client requires a server');
     this.#server = serverOf(host);
     started += 1;
     this.run = `stubborn-${process.pid}-${started}`;
@@ -54,13 +53,13 @@ export class StubbornClient {
       env: dockerEnv(options.daemon),
       stdio: ['pipe', 'pipe', 'ignore'],
     });
-    this.#child.stdin.on('error', () => undefined); // The missing lines say it.
+    this.#child.stdin.on('error', () => undefined); // A failure shows up as missing output.
     createInterface({ input: this.#child.stdout }).on('line', (line) => {
       this.#record(line);
     });
   }
 
-  /** Resolves with its first acknowledged write. */
+  /** Starts the client and resolves after its first write attempt. */
   static async start(options: StubbornOptions): Promise<StubbornClient> {
     const source = await readFile(join(__dirname, 'stubborn-agent.ts'), 'utf8');
     const compilerOptions = { module: ModuleKind.CommonJS, target: ScriptTarget.ES2022 };
@@ -69,7 +68,7 @@ export class StubbornClient {
       transpileModule(source, { compilerOptions }).outputText,
     );
     try {
-      await waitFor('the stubborn client to write', startMaxMs, () =>
+      await waitFor('the pinned client to write', startMaxMs, () =>
         Promise.resolve(client.#attempts.length > 0 ? true : undefined),
       );
       return client;
@@ -79,7 +78,7 @@ export class StubbornClient {
     }
   }
 
-  /** Every attempt that has ended, in order. */
+  /** All completed attempts, in order. */
   get attempts(): readonly Attempt[] {
     return this.#attempts;
   }
@@ -102,7 +101,7 @@ export class StubbornClient {
   #command(port: number): string[] {
     const { user, password, database } = this.#options.uri;
     const credentials = [user, password].map((each) => encodeURIComponent(each ?? '')).join(':');
-    // On the node itself: its address on the lab's network is gone while it is cut off.
+    // Use loopback, because a disconnected node has no address on the lab's network.
     const uri = `postgresql://${credentials}@127.0.0.1:${port}/${database ?? ''}`;
     const { beside, table, image } = this.#options;
     const environment = { STUBBORN_URI: uri, STUBBORN_TABLE: table, STUBBORN_RUN: this.run };

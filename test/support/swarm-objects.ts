@@ -1,4 +1,4 @@
-/** Builders for what Swarm should hold, so that a row of a test shows only what matters. */
+/** Builders for Swarm objects, so that each test specifies only the relevant fields. */
 import { desiredObjects, type DesiredFrom } from '../../src/core/swarm/desired';
 import { type NodeSeen } from '../../src/core/observation';
 import { type Spec } from '../../src/core/spec/spec';

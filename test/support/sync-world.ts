@@ -1,8 +1,8 @@
 /**
- * A small world of synchronous replication, explored to the last state: one commit, a few standbys,
- * the record, and PostgreSQL's processes, each of which reloads when it likes. Whatever is
- * acknowledged must be had by the furthest server of every quorum that a failover would accept,
- * in every state, since the primary may die in any.
+ * An exhaustive model checker for synchronous replication. The model has one commit, a few
+ * standbys, the state record, and PostgreSQL processes that reload their settings independently.
+ * The primary can fail in any state, so every quorum that a failover would accept must always
+ * include a standby that has the acknowledged commit.
  */
 import { type SyncSet } from '../../src/core/protocol';
 import { type SyncState } from '../../src/core/state';
@@ -16,13 +16,13 @@ import {
 
 export type Configuration = SyncSet | null;
 
-/** How things are done; the default is how the project does them, a mutant replaces one. */
+/** The protocol under test. Mutation tests replace one of the production functions. */
 export interface Protocol {
   readonly next: typeof nextSyncStep;
   readonly quorum: typeof failoverQuorum;
-  /** What the primary is told. */
+  /** Returns the configuration that is assigned to the primary. */
   readonly told: (sync: SyncState, target: Configuration) => Configuration;
-  /** What the primary reports of its processes: do all of them have what the file says? */
+  /** Builds the primary's report, given which processes have loaded the configuration file. */
   readonly report: (
     file: Configuration,
     all: { readonly walsenders: boolean; readonly checkpointer: boolean },
@@ -42,18 +42,18 @@ export const PROTOCOL: Protocol = {
 export interface Question {
   readonly standbys: readonly string[];
   readonly from: SyncState;
-  /** Each may be the target at any moment. */
+  /** Any of these configurations can become the target at any time. */
   readonly targets: readonly Configuration[];
-  /** The leader knows only the last report, however old; a much larger world. */
+  /** Lets the leading operator act on stale reports, which greatly enlarges the state space. */
   readonly areReportsLate?: boolean;
   readonly protocol?: Partial<Protocol>;
 }
 
 export interface Exploration {
   readonly states: number;
-  /** Every record that can be reached. */
+  /** All reachable state records. */
   readonly records: readonly SyncState[];
-  /** Standbys that had the commit when it was acknowledged, each combination once. */
+  /** The distinct sets of standbys that had the commit when it was acknowledged. */
   readonly holders: readonly (readonly string[])[];
   /** An acknowledged commit that a failover would lose. */
   readonly loss: string | null;
@@ -61,19 +61,19 @@ export interface Exploration {
 
 interface State {
   readonly sync: SyncState;
-  /** In the answer that was sent last; in the file; in each walsender; in the checkpointer. */
+  /** The configuration last sent. The next fields track it through the file and the processes. */
   readonly sent: Configuration;
   readonly file: Configuration;
   readonly walsenders: readonly Configuration[];
   readonly checkpointer: Configuration;
   readonly commit: 'none' | 'written' | 'acknowledged';
-  /** Who has it on disk: a bit for each standby. */
+  /** A bit mask of the standbys that have flushed the commit. */
   readonly holders: number;
-  /** The leader's last; null when it always knows the present. */
+  /** The last report that the leading operator received, or null if reports are never stale. */
   readonly report: SyncSeen | null;
 }
 
-/** Ends of the WAL before and after the commit. */
+/** The end LSNs before and after the commit. */
 const BEFORE = '0/1';
 const AFTER = '0/2';
 
@@ -123,14 +123,14 @@ type World = Protocol & Pick<Question, 'standbys' | 'targets'>;
 
 const has = (mask: number, index: number): boolean => (mask & (1 << index)) !== 0;
 
-/** Everything that may happen next; each is one process doing one thing. */
+/** Yields all possible next states. Each results from a single action of one process. */
 function* successors(state: State, world: World): Generator<State> {
   yield* ofTheLeader(state, world);
   yield* ofTheSettings(state);
   yield* ofTheCommit(state, world);
 }
 
-/** It gets a report, writes the record, or answers a heartbeat. */
+/** The leading operator can receive a report, write the state record or answer a heartbeat. */
 function* ofTheLeader(state: State, world: World): Generator<State> {
   if (state.report !== null) yield { ...state, report: seenBy(state, world) };
   for (const target of world.targets) {
@@ -165,8 +165,8 @@ function* ofTheCommit(state: State, world: World): Generator<State> {
 }
 
 /**
- * As syncrep.c does it. The checkpointer says whether to wait at all. A walsender that takes its
- * own standby for synchronous counts, with its own number, all standbys whose walsenders do so too.
+ * Mirrors syncrep.c. The checkpointer determines whether commits wait at all. Each synchronous
+ * walsender counts the confirmations of all synchronous standbys against its own required number.
  */
 function mayAcknowledge(
   { walsenders, checkpointer, holders }: State,
@@ -198,7 +198,7 @@ function seenBy(
   };
 }
 
-/** Everybody may answer the roll call, or any part of the servers. */
+/** Checks every subset of standbys that might respond during a failover. */
 function findLoss({ sync, holders }: State, { standbys, quorum }: World): string | null {
   if (sync.guaranteed === null) return null;
   for (let answering = 0; answering < 1 << standbys.length; answering += 1) {
@@ -211,7 +211,7 @@ function findLoss({ sync, holders }: State, { standbys, quorum }: World): string
   return null;
 }
 
-/** Whether there is a loss depends on little of a state: what is known to be harmless stays so. */
+/** Caches safe results, which depend only on the guaranteed set and the commit's holders. */
 function remembered(find: typeof findLoss): typeof findLoss {
   const harmless = new Set<string>();
   return (state, world) => {
@@ -223,7 +223,7 @@ function remembered(find: typeof findLoss): typeof findLoss {
   };
 }
 
-/** A short key for each state, with a character for each of its parts. */
+/** Returns a function that encodes a state as a short key, with one character per component. */
 function keys(): (state: State) => string {
   const numbers = new Map<object | null, number>();
   const texts = new Map<string, number>();
@@ -244,7 +244,7 @@ function keys(): (state: State) => string {
     );
 }
 
-/** All sets of these standbys, and none. */
+/** Lists all synchronous configurations of these standbys, plus asynchronous replication. */
 export function allSets(standbys: readonly string[]): readonly Configuration[] {
   const sets: Configuration[] = [null];
   for (let mask = 1; mask < 1 << standbys.length; mask += 1) {
@@ -254,14 +254,14 @@ export function allSets(standbys: readonly string[]): readonly Configuration[] {
   return sets;
 }
 
-/** A cluster that has had this set for long. */
+/** Returns the steady state for this configuration. */
 export const settledOn = (set: Configuration): SyncState => ({
   wanted: set,
   guaranteed: set,
   barrier: null,
 });
 
-/** Every way from one set of up to `max` standbys to another, but for the standbys' names. */
+/** Lists all transitions between configurations of up to `max` standbys, ignoring renamings. */
 export function allPairs(
   max: number,
 ): { standbys: string[]; a: Configuration; b: Configuration }[] {

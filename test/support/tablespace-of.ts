@@ -1,4 +1,4 @@
-/** A tablespace of a data directory that says whose it is. */
+/** Creates and reads fake tablespaces whose content identifies their data directory. */
 import { mkdir, readdir, readFile, readlink, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { notePlaces } from '../../src/adapters/postgres/tablespaces';
@@ -8,7 +8,7 @@ const VERSION = 'PG_17_202406281';
 
 const placeIn = (volume: string): string => join(volume, 'tablespaces', 'fast');
 
-/** Where it belongs for `pgdata`, within itself for any other one. */
+/** Uses the real location for `pgdata`. Other data directories get an in-place tablespace. */
 export async function addTablespace(volume: string, name: string, copy: string): Promise<void> {
   const directory = join(volume, name);
   const own = join(directory, 'pg_tblspc', OID);
@@ -20,7 +20,7 @@ export async function addTablespace(volume: string, name: string, copy: string):
   else await notePlaces(directory, [{ oid: OID, location: placeIn(volume) }]);
 }
 
-/** What is in it; words when it is not where it has to be. */
+/** Returns the tablespace's content, followed by a description if it is misplaced. */
 export async function tablespaceOf(volume: string, name: string): Promise<string> {
   const own = join(volume, name, 'pg_tblspc', OID);
   const rows = await readFile(join(own, VERSION, 'rows'), 'utf8').catch(() => 'nothing');

@@ -1,6 +1,6 @@
 /**
- * Long tests that vary what others show take turns: `npm test` has about a fifth of them, by the
- * commit; `npm run test:all` has all, and so has whoever runs a file by itself.
+ * Slow variations of other tests run in rotation. `npm test` runs about a fifth of them, selected
+ * by the commit. `npm run test:all`, or running a file directly, includes all of them.
  */
 const TURN = process.env['PGSWARM_TURN'] ?? 'all';
 

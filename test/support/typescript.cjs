@@ -1,6 +1,6 @@
 /**
- * Runs TypeScript as ts-node compiles it, and keeps what came out in `.build`: the tests start hundreds of
- * programs, and compiling each of them again took half of the processors' time.
+ * Compiles TypeScript with ts-node and caches the output in `.build`. The tests start hundreds of
+ * processes, and recompiling for each one used half of the total CPU time.
  */
 const { createHash, randomUUID } = require('node:crypto');
 const { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
@@ -10,7 +10,7 @@ const root = resolve(__dirname, '../..');
 const folder = join(root, '.build/compiled');
 const project = resolve(root, process.env.TS_NODE_PROJECT ?? 'tsconfig.json');
 const hash = (text) => createHash('sha1').update(text).digest('hex');
-/** What has a say in the result besides the source. */
+/** The inputs other than the source file that affect the compiler's output. */
 const settings = [project, join(root, 'tsconfig.json'), join(root, 'package-lock.json')]
   .map((path) => readFileSync(path))
   .join('');
@@ -19,14 +19,14 @@ const settingsHash = hash(settings);
 let compiler = null;
 
 function compile(source, path) {
-  // It loads TypeScript's own compiler, which takes longer than most programs run.
+  // Load the compiler lazily, because loading it takes longer than most test processes run.
   compiler ??= require('ts-node').create({ transpileOnly: true, project });
-  // Node itself knows the lines of the sources, also of what was compiled earlier.
+  // Use Node's own source map support, which also covers cached files.
   Error.prepareStackTrace = undefined;
   return compiler.compile(source, path);
 }
 
-/** The first line of a kept file says of what it was made. */
+/** The first line of a cache file is the hash of its inputs. */
 function compiled(source, path) {
   const made = hash(settingsHash + source);
   const kept = join(folder, hash(project + path));
@@ -41,7 +41,7 @@ function compiled(source, path) {
   return output;
 }
 
-/** Other users may lack the right to: then it is compiled again. */
+/** Permission errors are ignored, because the file can simply be compiled again. */
 function keep(path, text) {
   const unfinished = `${path}.${randomUUID()}`;
   try {

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { eventually } from './eventually';
 
-/** A process that has just been killed may still have its directory there for a moment. */
+/** Retries because a process that was just killed can briefly keep the mount busy. */
 export async function unmount(path: string): Promise<void> {
   await eventually(() => Promise.resolve(execFileSync('umount', [path], { stdio: 'pipe' })));
 }

@@ -1,4 +1,4 @@
-/** Builders: a test names only what matters to it; everything else is a healthy pair. */
+/** Builders for simulated clusters. Unspecified values default to a healthy two-server cluster. */
 import { afterInstances, afterStep } from '../../src/core/model';
 import { decide, type Decision } from '../../src/core/decide';
 import { type Report } from '../../src/core/protocol';
@@ -37,7 +37,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
   };
 }
 
-/** A Swarm of three nodes with nothing on it, and a spec that was just applied. */
+/** Returns an empty three-node Swarm with a newly applied spec. */
 export function empty(changes: Partial<Spec> = {}): Situation {
   const nodes = ['n1', 'n2', 'n3'].map((hostname, index) => ({
     id: `id-${hostname}`,
@@ -81,21 +81,22 @@ export function empty(changes: Partial<Spec> = {}): Situation {
   };
 }
 
-/** One round of operator and instances. */
+/** Simulates one decision of the operator and the instance managers' response. */
 export function round(situation: Situation): { situation: Situation; decision: Decision } {
   const decision = decide(situation);
   const applied = decision.steps.reduce(afterStep, situation);
   return { situation: afterInstances(applied).situation, decision };
 }
 
-/** The record after the one write that is decided now. */
+/** Applies only the first step of the next decision, which must write the state record. */
 export function afterRecord(situation: Situation): Situation {
   const { steps, rule, because } = decide(situation);
-  if (steps[0]?.kind !== 'record') throw new Error(`${rule} writes nothing: ${because}`);
+  if (steps[0]?.kind !== 'record')
+    throw new Error(`${rule} did not write the state record: ${because}`);
   return afterStep(situation, steps[0]);
 }
 
-/** Rounds until nothing moves any more; every situation on the way is shown to `visit`. */
+/** Simulates rounds until nothing changes, and calls `visit` for each round. */
 export function settle(
   situation: Situation,
   visit: (situation: Situation, decision: Decision) => void = () => undefined,
@@ -107,10 +108,10 @@ export function settle(
     if (JSON.stringify(next.situation) === JSON.stringify(now)) return next;
     now = next.situation;
   }
-  throw new Error('the world never comes to rest');
+  throw new Error('the simulation did not converge');
 }
 
-/** A running pair, pg1 primary and pg2 streaming. */
+/** Returns a running cluster with the primary pg1 and the streaming standby pg2. */
 export const running = (changes: Partial<Spec> = {}): Situation => settle(empty(changes)).situation;
 
 export function withSpec(situation: Situation, changes: Partial<Spec>): Situation {
@@ -124,7 +125,7 @@ export function withState(situation: Situation, changes: Partial<ClusterState>):
   return { ...situation, state: { ...situation.state, ...changes } };
 }
 
-/** Changes what a server reports; `null` makes it silent. */
+/** Changes a server's report. Null removes the report. */
 export function withReport(
   situation: Situation,
   server: string,
@@ -144,7 +145,7 @@ export function withSwarm(
   changes: Partial<NonNullable<Situation['observation']['swarm']>>,
 ): Situation {
   const { observation } = situation;
-  if (observation.swarm === null) throw new Error('Swarm has not been seen');
+  if (observation.swarm === null) throw new Error('the Swarm has not been observed');
   return {
     ...situation,
     observation: { ...observation, swarm: { ...observation.swarm, ...changes } },
@@ -163,7 +164,7 @@ export const stoppedReport = (clusterState: string, endLsn = '0/3000000'): Repor
   standbySignal: false,
 });
 
-/** A running pair whose spec asks for pg2, and what becomes of it phase by phase. */
+/** Returns the situation in each phase of a switchover to pg2. */
 export function switchover(): Readonly<
   Record<'pair' | 'asked' | 'checkpointing' | 'stopping' | 'promoting', Situation>
 > {

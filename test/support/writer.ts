@@ -1,7 +1,7 @@
 /**
- * A client that writes without pause and remembers what became of every write: the end-to-end tests
- * and the benchmarks judge a change of primary by it. One connection, one row in one transaction
- * every few milliseconds; when the connection is lost, it races for the next writable server.
+ * A client that writes continuously and records each outcome, so that end-to-end tests and
+ * benchmarks can evaluate a change of primary. It commits one row every few milliseconds on a
+ * single connection. If the connection is lost, it reconnects to the first writable server.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DatabaseError, type ClientBase } from 'pg';
@@ -10,12 +10,12 @@ import { raceForSession, type Session } from './race';
 import { countOf, longestGap, missingIds, type Attempt, type Gap, type Outcome } from './writes';
 
 export interface WriterOptions {
-  /** From one write to the next, unless the answer takes longer. */
+  /** The minimum interval between writes. */
   readonly intervalMs?: number;
   readonly connectTimeoutMs?: number;
   readonly answerTimeoutMs?: number;
   readonly retryMs?: number;
-  /** Made when it is missing; several writers can share it. */
+  /** The table is created if necessary, and several writers can share it. */
   readonly table?: string;
 }
 
@@ -27,7 +27,7 @@ const DEFAULTS = {
   table: 'pgswarm_writer',
 };
 const WAIT_MS_MAX = 60_000;
-/** In hexadecimal; the name of a WAL file begins with it. */
+/** A WAL file name starts with the timeline in hexadecimal. */
 const TIMELINE = `left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) as timeline`;
 
 interface Waiter {
@@ -39,7 +39,7 @@ interface Waiter {
 export class Writer {
   readonly #uri: LibpqUri;
   readonly #options: Required<WriterOptions>;
-  /** Tells this writer's rows from those of others. */
+  /** Distinguishes this writer's rows from those of other writers. */
   readonly run = `${Date.now()}-${process.pid}-${Math.floor(Math.random() * 1e9)}`;
   readonly #attempts: Attempt[] = [];
   readonly #waiters = new Set<Waiter>();
@@ -57,7 +57,7 @@ export class Writer {
     };
   }
 
-  /** Every attempt that has ended, in order. */
+  /** All completed attempts, in order. */
   get attempts(): readonly Attempt[] {
     return this.#attempts;
   }
@@ -72,19 +72,19 @@ export class Writer {
     return countOf(this.#attempts, 'unknown');
   }
 
-  /** Who acknowledged the last write; null before the first. */
+  /** The server that acknowledged the last write, or null before the first write. */
   get server(): string | null {
     return this.#attempts.findLast(({ outcome }) => outcome === 'acknowledged')?.server ?? null;
   }
 
-  /** The clock of every time in the history. */
+  /** Reads the clock that is used for all recorded times. */
   now(): number {
     return performance.now();
   }
 
-  /** Makes the table and begins; resolves with the first acknowledged write. */
+  /** Creates the table, starts writing and resolves after the first acknowledged write. */
   async start(timeoutMs = WAIT_MS_MAX): Promise<void> {
-    if (this.#loop !== null) throw new Error('this writer was started before');
+    if (this.#loop !== null) throw new Error('the writer has already been started');
     const first = this.waitForWrites(1, timeoutMs);
     this.#loop = this.#write();
     try {
@@ -95,18 +95,18 @@ export class Writer {
     }
   }
 
-  /** Ends after the write that is under way. */
+  /** Stops after the current write completes. */
   async stop(): Promise<void> {
     this.#end.abort();
     await this.#loop;
   }
 
-  /** The longest time without an acknowledged write that ended, or still lasts, after `sinceMs`. */
+  /** Returns the longest write downtime that extends beyond `sinceMs`. */
   longestGap(sinceMs: number, untilMs: number = this.now()): Gap {
     return longestGap(this.#attempts, { sinceMs, untilMs });
   }
 
-  /** Ids of acknowledged writes that this server does not have: none, or commits were lost. */
+  /** Returns the IDs of acknowledged writes that are missing on this server. */
   async missing(client: ClientBase): Promise<number[]> {
     const attempts = [...this.#attempts];
     const { rows } = await client.query<{ id: number }>(
@@ -119,7 +119,7 @@ export class Writer {
     );
   }
 
-  /** As `missing`, on the server that accepts writes now. */
+  /** Returns the IDs of acknowledged writes that are missing on the current primary. */
   async missingOnPrimary(): Promise<number[]> {
     const signal = AbortSignal.timeout(WAIT_MS_MAX);
     const session = await raceForSession(this.#uri, {
@@ -134,19 +134,19 @@ export class Writer {
     }
   }
 
-  /** Resolves when so many more writes have been acknowledged. */
+  /** Resolves when `count` more writes have been acknowledged. */
   async waitForWrites(count: number, timeoutMs = WAIT_MS_MAX): Promise<void> {
     const wanted = this.#acknowledged + count;
     await this.#wait(`${count} writes`, timeoutMs, () => this.#acknowledged >= wanted);
   }
 
-  /** Resolves with the first write that is acknowledged by another server than this one. */
+  /** Resolves with the first write that a different server acknowledges. */
   waitForOtherServer(than: string | null, timeoutMs = WAIT_MS_MAX): Promise<Attempt> {
-    const what = `a write to another server than ${than ?? 'none'}`;
+    const what = `a write to a server other than ${than ?? 'none'}`;
     return this.#wait(what, timeoutMs, ({ server }) => server !== than);
   }
 
-  /** Resolves with the first acknowledged write that was sent after this moment. */
+  /** Resolves with the first acknowledged write that was sent after `sinceMs`. */
   waitForWriteSince(sinceMs: number, timeoutMs = WAIT_MS_MAX): Promise<Attempt> {
     return this.#wait('a new write', timeoutMs, ({ sentAtMs }) => sentAtMs > sinceMs);
   }
@@ -162,8 +162,12 @@ export class Writer {
       waiter = { isMet, resolve, reject };
       this.#waiters.add(waiter);
       timer = setTimeout(() => {
-        const last = this.#attempts.at(-1)?.problem ?? 'none failed';
-        reject(new Error(`waited ${timeoutMs / 1000} s for ${what}; the last problem: ${last}`));
+        const last = this.#attempts.at(-1)?.problem ?? 'none';
+        reject(
+          new Error(
+            `timed out after ${timeoutMs / 1000} s waiting for ${what}; last error: ${last}`,
+          ),
+        );
       }, timeoutMs);
     });
     try {
@@ -196,7 +200,7 @@ export class Writer {
     this.#giveUp(new Error('the writer was stopped'));
   }
 
-  /** Nobody waits for writes that will never come. */
+  /** Rejects all pending waits, because no more writes will occur. */
   #giveUp(problem: Error): void {
     for (const waiter of this.#waiters) waiter.reject(problem);
   }
@@ -228,7 +232,7 @@ export class Writer {
       const { rows } = await client.query<{ timeline: string }>({ name: 'write', text, values });
       return ended('acknowledged', Number.parseInt(rows[0]?.timeline ?? '', 16), null);
     } catch (error) {
-      // Whatever it was, this connection is not one to go on with.
+      // Discard the connection after any error.
       session.close();
       await lost(session);
       return ended(isRefusal(error) ? 'refused' : 'unknown', null, (error as Error).message);
@@ -244,8 +248,8 @@ export class Writer {
 }
 
 /**
- * Only an error of the statement says that nothing was committed. A fatal one ends the session, and
- * can come after the commit: a wait for synchronous standbys that is broken off by a stop.
+ * Only severity ERROR proves that nothing was committed. FATAL can occur after the commit, for
+ * example when a shutdown interrupts the wait for synchronous standbys.
  */
 function isRefusal(error: unknown): boolean {
   return error instanceof DatabaseError && error.severity === 'ERROR';

@@ -1,18 +1,18 @@
-/** What became of a writer's attempts, and what follows from it: the write gap, and lost writes. */
+/** Computes write downtime and lost writes from a writer's recorded attempts. */
 
 /**
- * `acknowledged`: the server said that it is committed. `refused`: the server said that it is not.
- * `unknown`: the connection was lost before an answer, and only the table can tell.
+ * A write is `acknowledged` if the server confirmed the commit, `refused` if the server rejected
+ * it, and `unknown` if the connection was lost before the response.
  */
 export type Outcome = 'acknowledged' | 'refused' | 'unknown';
 
-/** One write, under an id that is never used again. Times are of one monotonic clock. */
+/** One write attempt with a unique ID. All times use the same monotonic clock. */
 export interface Attempt {
   readonly id: number;
-  /** Whom it was sent to, as `host:port`. */
+  /** The target server, as `host:port`. */
   readonly server: string;
   readonly sentAtMs: number;
-  /** When the answer came, or when no answer was expected any longer. */
+  /** When the response arrived or the attempt was abandoned. */
   readonly endedAtMs: number;
   readonly outcome: Outcome;
   /** PostgreSQL's timeline on which it was acknowledged; null for any other outcome. */
@@ -26,7 +26,9 @@ export interface Gap {
   readonly durationMs: number;
   readonly fromMs: number;
   readonly toMs: number;
-  /** Who acknowledged the last write before, and the first one after; null for nobody. */
+  /**
+   * The servers that acknowledged the writes before and after the gap, or null if there was none.
+   */
   readonly fromServer: string | null;
   readonly toServer: string | null;
 }
@@ -42,8 +44,8 @@ interface Point {
 }
 
 /**
- * The longest time between two successive acknowledged writes, of which the later one is in the
- * window. A window that ends without writes has a gap up to its end: silence is not health.
+ * Returns the longest interval between acknowledged writes that ends in the window. The time after
+ * the last write also counts, so that an ongoing outage is not missed.
  */
 export function longestGap(attempts: readonly Attempt[], window: TimeWindow): Gap {
   return gapsIn(attempts, window).reduce((most, gap) =>
@@ -51,7 +53,7 @@ export function longestGap(attempts: readonly Attempt[], window: TimeWindow): Ga
   );
 }
 
-/** All times between two successive acknowledged writes of which the later one is in the window. */
+/** Lists the intervals between acknowledged writes that end in the window. */
 export function gapsIn(attempts: readonly Attempt[], window: TimeWindow): Gap[] {
   const points = attempts
     .filter(({ outcome, endedAtMs }) => outcome === 'acknowledged' && endedAtMs <= window.untilMs)
@@ -80,6 +82,6 @@ export function missingIds(attempts: readonly Attempt[], present: Iterable<numbe
     .map(({ id }) => id);
 }
 
-/** How many attempts ended so. */
+/** Counts the attempts with the given outcome. */
 export const countOf = (attempts: readonly Attempt[], outcome: Outcome): number =>
   attempts.filter((attempt) => attempt.outcome === outcome).length;

@@ -1,7 +1,7 @@
 /**
- * Two PostgreSQL servers under another tool, to be held against: all in one container. The folder named after
- * the tool has the image, whose program `pair` sets both up, and later moves the primary, kills it, or
- * takes the killed one back.
+ * Runs two PostgreSQL servers in one container, managed by a different tool for comparison. Each
+ * tool's folder defines an image whose `pair` script sets up the servers, switches over, kills the
+ * primary or rejoins it.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { type Place } from '../load';
 
 export type Tool = 'patroni' | 'repmgr';
 
-/** Who may use which database from outside of the container. */
+/** The user and database for connections from outside the container. */
 const owners: Readonly<Record<Tool, { readonly user: string; readonly database: string }>> = {
   patroni: { user: 'postgres', database: 'postgres' },
   repmgr: { user: 'app', database: 'app' },
@@ -22,7 +22,7 @@ const owners: Readonly<Record<Tool, { readonly user: string; readonly database: 
 const patienceMs = 180_000;
 
 export class PeerPair {
-  /** Follows the primary. */
+  /** A URI that always connects to the current primary. */
   readonly uri: string;
   readonly #place: Place;
   readonly #container: string;
@@ -72,7 +72,7 @@ export class PeerPair {
     await this.#settled();
   }
 
-  /** PostgreSQL and the tool beside it at once; they come back when the other one has taken over. */
+  /** Kills PostgreSQL and its managing tool together, and restarts them after the failover. */
   async killPrimary(isOver: Promise<unknown>): Promise<void> {
     await this.#pair('kill');
     await isOver;
@@ -88,7 +88,7 @@ export class PeerPair {
     await waitFor('the standby to stream', patienceMs, () => this.#streams());
   }
 
-  /** Either of them may have become the primary. */
+  /** Checks both servers, because either may be the primary. */
   async #streams(): Promise<true | undefined> {
     for (const server of this.#servers) {
       const client = new Client(server);
@@ -96,12 +96,12 @@ export class PeerPair {
       try {
         await client.connect();
         const { rows } = await client.query(
-          // A clone streams its WAL, too.
+          // Filter by name, because a base backup also streams WAL.
           "select from pg_stat_replication where state = 'streaming' and application_name in ('p1', 'p2')",
         );
         if (rows.length > 0) return true;
       } catch {
-        // Not yet.
+        // The server is not ready yet.
       } finally {
         await client.end().catch(() => undefined);
       }

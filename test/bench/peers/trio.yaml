@@ -1,4 +1,4 @@
-# Three servers, each commit on two of them.
+# Three servers with synchronous replication to one standby.
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: trio }

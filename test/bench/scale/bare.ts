@@ -1,6 +1,6 @@
 /**
- * The baseline: the operator's control server, which answers every heartbeat with the same words and
- * knows nothing. What it takes is HTTP, JSON and signatures. `bare.ts COUNT`, started by the benchmark.
+ * The baseline is a control server that sends a constant response to every heartbeat, so it costs
+ * only HTTP, JSON and signatures. The benchmark starts it as `bare.ts COUNT`.
  */
 import { createLogger } from 'winston';
 import { createControlServer } from '../../../src/adapters/control/server';
@@ -29,9 +29,9 @@ function run(count: number): void {
 
 function constantAnswer(): HeartbeatAnswer {
   const situation = running();
-  if (situation.state === null) throw new Error('the model has not made a pair');
+  if (situation.state === null) throw new Error('the model did not create a cluster');
   const assignment = assignmentIn(viewOf(situation, situation.state), 'pg2');
-  if (assignment === null) throw new Error('the model has nothing for pg2 to do');
+  if (assignment === null) throw new Error('the model has no assignment for pg2');
   return { assignment, leaseMs: null, positions: {}, archivePauseMs: null };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Clusters at rest, as many as are wanted: the model settles one pair, and the others are it under
- * other names. A pair is primary and standby on their own nodes, with leases, and archives.
+ * Generates any number of idle clusters by renaming copies of one simulated cluster. Each has a
+ * primary and a standby on separate nodes, with leases and archives.
  */
 import {
   controlKey,
@@ -14,9 +14,9 @@ import { type SpecRecord } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
 import { empty, settle } from '../../support/world';
 
-/** The key of an installation that lives for as long as the benchmark. */
+/** The root key of the benchmark's temporary installation. */
 export const ROOT_KEY = Buffer.alloc(32, 7);
-/** The operator is on this one, away from all primaries: it has no reason to hand over. */
+/** This node hosts no primary, so the operator has no reason to hand over leadership. */
 export const OPERATOR_NODE = 'n3';
 export const IMAGE = 'pgswarm:test';
 const UID = '0123456789abcdef';
@@ -31,7 +31,7 @@ export interface Pair {
   readonly fingerprints: ClusterSecrets;
 }
 
-/** What differs from pair to pair; no other text of the settled one looks like these. */
+/** Placeholders that are replaced for each cluster. They must not match any other text. */
 const TEMPLATE = {
   name: 'cluster-template',
   subnet: '10.99.99.0/24',
@@ -52,7 +52,7 @@ const FAILOVER = {
 
 const ROOM = { sizeBytes: 100e9, freeBytes: 60e9, fullInMs: null, stage: 'ample' as const };
 
-/** The same ones whenever they are asked for. */
+/** Returns the same clusters on every call. */
 export const pairs = (count: number): readonly Pair[] =>
   pairsNamed(Array.from({ length: count }, (_, index) => `db-${String(index).padStart(4, '0')}`));
 
@@ -90,7 +90,7 @@ function template(): Pick<Pair, 'record' | 'state' | 'swarm' | 'reports'> {
   const start = { ...declared, image: IMAGE, newUid: UID, fingerprints: TEMPLATE.fingerprints };
   const { record, state, observation } = settle(start).situation;
   const { swarm, reports } = observation;
-  if (state === null || swarm === null) throw new Error('the model has not made a pair');
+  if (state === null || swarm === null) throw new Error('the model did not create a cluster');
   const tasks = swarm.services.map(({ name: service }, index) => ({
     ...{ id: `task-${service}`, service, nodeId: `id-n${index + 1}`, error: null },
     ...{ state: 'running', desiredState: 'running', createdAt: '2026-01-01T00:00:00.000Z' },
@@ -99,7 +99,7 @@ function template(): Pick<Pair, 'record' | 'state' | 'swarm' | 'reports'> {
   return { record, state, swarm: { ...swarm, tasks }, reports: said };
 }
 
-/** What a real one has to say of its volumes, which the model leaves out. */
+/** Adds the volume details that real servers report but the model omits. */
 function withVolumes(report: Report): Report {
   const last = {
     ...{ file: '000000010000000000000002', at: '2026-01-01T00:09:00.000Z' },

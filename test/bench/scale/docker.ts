@@ -1,6 +1,6 @@
 /**
- * A stand-in for a manager's Docker: as much of its API as an operator asks for, over clusters that
- * somebody else has made. Records are written by compare-and-set, as Swarm's are; the rest stays.
+ * A fake Swarm manager that implements the part of the Docker API used by the operator. Records
+ * support compare-and-set updates, as in Swarm. All other objects are read-only.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -18,7 +18,7 @@ interface Config {
   readonly Spec: { readonly Name: string; readonly Labels: Readonly<Record<string, string>> };
 }
 
-/** Lists that an operator asks for, by path; each cluster's part of them is text already. */
+/** The list endpoints that the operator calls. Each cluster's entries are serialized in advance. */
 const LISTS = ['/services', '/networks', '/secrets', '/tasks'] as const;
 type List = (typeof LISTS)[number];
 
@@ -27,7 +27,7 @@ const WRITTEN_AT = '2026-01-01T00:00:00.000000000Z';
 const MANAGER = { Swarm: { ControlAvailable: true, LocalNodeState: 'active' } };
 
 export class DockerStandIn {
-  /** Questions answered so far. */
+  /** The number of requests served so far. */
   requests = 0;
   readonly #configs = new Map<string, Config>();
   readonly #parts: readonly {
@@ -56,7 +56,9 @@ export class DockerStandIn {
     this.#server.closeAllConnections();
   }
 
-  /** Nothing has changed; but who is told so has to look. */
+  /**
+   * Emits an event without changing anything, which forces listeners to observe the Swarm again.
+   */
   announce(type: string, name: string): void {
     const event = JSON.stringify({ Type: type, Action: 'update', Actor: { Attributes: { name } } });
     for (const listener of this.#listeners) listener.write(`${event}\n`);
@@ -87,10 +89,10 @@ export class DockerStandIn {
       /^(\w+) \/configs\/([^/]+)(\/update)?$/.exec(question) ?? [];
     if (name === 'create') return this.#create(body);
     const config = this.#configs.get(name);
-    if (config === undefined) return refusal(404, `${question} finds nothing`);
+    if (config === undefined) return refusal(404, `${question}: not found`);
     if (method === 'GET') return answerOf(config);
     if (isUpdate !== undefined) return this.#update(config, url, body);
-    return refusal(400, `${question} is not known here`);
+    return refusal(400, `${question}: not implemented`);
   }
 
   #create(body: string): { status: number; answer: string } {
@@ -119,7 +121,7 @@ export class DockerStandIn {
     return config;
   }
 
-  /** With a label that has a value: one cluster's; with none, or one without: all of them. */
+  /** Lists one cluster's objects if the label filter has a value, and otherwise all objects. */
   #list(list: List, url: URL): string {
     const filters = JSON.parse(url.searchParams.get('filters') ?? '{}') as { label?: string[] };
     const wanted = filters.label?.[0]?.split('=') ?? [];
@@ -138,7 +140,7 @@ const refusal = (status: number, message: string): { status: number; answer: str
   answer: JSON.stringify({ message }),
 });
 
-// ── from our words to Docker's (Docker API v1.41) ────────────────────────────────────────────
+// ── conversion to API objects (Docker API v1.41) ─────────────────────────────────────────────
 
 const meta = { CreatedAt: WRITTEN_AT, UpdatedAt: WRITTEN_AT };
 

@@ -1,6 +1,6 @@
 /**
- * A process with the servers of all clusters: each beats once a second and keeps its watch, with the
- * heart and the client of a real instance manager. `fleet.ts COUNT`, started by the benchmark.
+ * Simulates all servers in one process. Each sends a heartbeat every second and watches for
+ * assignments, using the instance manager's real code. The benchmark starts it as `fleet.ts COUNT`.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Socket, type TcpSocketConnectOpts } from 'node:net';
@@ -37,10 +37,7 @@ const obeyed = ({ assignment }: ControlAnswer): Report['obeys'] => ({
   rollCall: assignment.rollCall,
 });
 
-/**
- * Real servers have an address each, and the operator bounds the connections from one: all of 127.0.0.0/8 is
- * this machine.
- */
+/** The operator limits connections per address, so each server uses its own loopback address. */
 const ADDRESS = new AsyncLocalStorage<string>();
 const addressOf = (index: number): string =>
   `127.0.${1 + Math.floor(index / 250)}.${1 + (index % 250)}`;
@@ -63,7 +60,7 @@ function run(count: number): void {
     silent -= 1;
     if (silent === 0) process.send?.('all in contact');
   };
-  // Not in step: real servers were not started at one moment either.
+  // Stagger the heartbeats, because real servers do not start simultaneously.
   servers.forEach(({ pair, report }, index) =>
     setTimeout(
       () => void ADDRESS.run(addressOf(index), () => server(pair, report, onContact).run()),

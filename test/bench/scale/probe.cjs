@@ -1,5 +1,5 @@
-// Preloaded into the operator. Tells the benchmark when every cluster has decided on a sight of
-// Swarm that is not older than the benchmark's question, and how much processor time went by.
+// This module is preloaded into the operator. It reports the elapsed CPU time once every cluster
+// has made a decision based on an observation that is no older than the benchmark's request.
 const { performance } = require('node:perf_hooks');
 const { ClusterController } = require('../../../dist/operator/cluster/controller.js');
 

@@ -1,4 +1,4 @@
-/** The processes of the benchmark, and what the kernel says that they take. */
+/** Starts the benchmark's processes and measures their resource use. */
 import { fork, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -9,25 +9,25 @@ import { summarise, type Summary } from '../statistics';
 import { IMAGE, OPERATOR_NODE } from './clusters';
 import { LOADER } from '../../support/loader';
 
-/** What the whole operator took for one round, measured inside of it. */
+/** The time for one reconciliation of all clusters, measured inside the operator. */
 export interface Round {
   readonly wallMs: number;
   readonly cpuMs: number;
 }
 
-/** A process over a time in which nothing happens. */
+/** The resource use of an idle process. */
 export interface Watched {
-  /** Of one core. */
+  /** CPU use as a percentage of one core. */
   readonly processorPercent: number;
   readonly residentMb: Summary;
 }
 
-/** Linux counts processor time in these for every program. */
+/** Linux reports CPU time in clock ticks. */
 const TICKS_PER_SECOND = 100;
 const SAMPLE_MS = 250;
 const WORD_MAX_MS = 60_000;
 
-/** The real program, as its image starts it, with a probe inside. */
+/** Starts the real operator with the same options as its image, and preloads the probe. */
 export function startOperator(
   clusters: number,
   {
@@ -53,23 +53,23 @@ export function startOperator(
   });
 }
 
-/** `fleet` or `bare`, for so many clusters. */
+/** Starts the `fleet` or `bare` process for the given number of clusters. */
 export const startPart = (part: string, clusters: number): ChildProcess =>
   fork(join(__dirname, `${part}.ts`), [String(clusters)], {
     execArgv: [...LOADER],
   });
 
-/** The next thing that it says; rejects when it ends without a word, or has nothing to say in time. */
+/** Resolves with the child's next message. Rejects if the child exits or times out first. */
 export async function word(child: ChildProcess, limitMs = WORD_MAX_MS): Promise<unknown> {
   const signal = AbortSignal.timeout(limitMs);
   const ended = once(child, 'exit').then(([code]) => {
-    throw new Error(`${child.spawnargs.join(' ')} has ended with ${String(code)}`);
+    throw new Error(`${child.spawnargs.join(' ')} exited with code ${String(code)}`);
   });
   const [said] = (await Promise.race([once(child, 'message', { signal }), ended])) as unknown[];
   return said;
 }
 
-/** Ends it, in order: a profile is written at the end. */
+/** Stops the child gracefully, so that it can write its CPU profile. */
 export async function end(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exit = once(child, 'exit');
@@ -89,7 +89,7 @@ export async function watch({ pid }: ChildProcess, seconds: number): Promise<Wat
   const used = (ticksOf(folder) - before) / TICKS_PER_SECOND;
   const processorPercent = (100 * used) / ((performance.now() - beganMs) / 1000);
   const residentMb = summarise(resident);
-  if (residentMb === null) throw new Error(`${seconds} s are too short to see anything`);
+  if (residentMb === null) throw new Error(`could not collect any samples in ${seconds} s`);
   return { processorPercent, residentMb };
 }
 

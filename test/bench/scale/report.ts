@@ -1,17 +1,17 @@
-/** The figures as a table for people, in Markdown. */
+/** Formats the results as a Markdown table. */
 import { summarise } from '../statistics';
 import { type Round, type Watched } from './programs';
 
 export interface FullRound extends Round {
-  /** Questions to Docker. */
+  /** The number of Docker API requests. */
   readonly requests: number;
 }
 
 export interface Figures {
   readonly clusters: number;
-  /** From the start of the program until every cluster was decided on for the first time. */
+  /** The time from startup until the operator has made a decision for every cluster. */
   readonly startMs: number;
-  /** The same heartbeats, answered without a thought. */
+  /** The cost of answering the same heartbeats with a constant response. */
   readonly baseline: Watched;
   readonly steady: readonly Watched[];
   readonly rounds: readonly FullRound[];
@@ -57,7 +57,7 @@ export function row({ clusters, startMs, baseline, steady, rounds }: Figures): s
   ]);
 }
 
-/** What the heartbeats took meanwhile is not the round's. */
+/** Subtracts the CPU time spent on heartbeats during the round. */
 const ownCpuMs = ({ cpuMs, wallMs }: Round, percents: readonly number[]): number =>
   Math.max(0, cpuMs - (wallMs * median(percents)) / 100);
 

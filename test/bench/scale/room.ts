@@ -1,6 +1,6 @@
 /**
- * The operator's paths and ports are fixed, so it gets a machine of its own: mounts and a network
- * that nobody else sees and that end with the benchmark (`unshare` of util-linux; needs root).
+ * The operator uses fixed paths and ports, so the benchmark runs in temporary mount and network
+ * namespaces. This requires root and `unshare` from util-linux.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
@@ -8,12 +8,13 @@ import { dirname } from 'node:path';
 import { OPERATOR_SERVICE, OPERATOR_SOCKET, ROOT_KEY_FILE } from '../../../src/core/names';
 
 const HOSTS = '/run/hosts';
-/** The mounts of whoever started the program that was started again. */
+/** This environment variable identifies the mount namespace of the parent process. */
 const OUTSIDE = 'PGSWARM_BENCH_OUTSIDE';
 
-/** Runs this program again, alone, and returns its status; null when that has been done already. */
+/** Reruns this program in new namespaces and returns its exit code, or null if already isolated. */
 export function runAlone(): number | null {
-  if (process.getuid?.() !== 0) throw new Error('needs root, for mounts and a network of its own');
+  if (process.getuid?.() !== 0)
+    throw new Error('root is required to create mount and network namespaces');
   const [outside, here] = [process.env[OUTSIDE], readlinkSync('/proc/self/ns/mnt')];
   if (outside !== undefined && outside !== here) return null;
   const again = [...process.execArgv, ...process.argv.slice(1)];
@@ -22,7 +23,7 @@ export function runAlone(): number | null {
   return spawnSync('unshare', alone, { stdio: 'inherit', env }).status ?? 1;
 }
 
-/** What Swarm would have put into the operator's container. */
+/** Creates the files and host names that Swarm would provide in the operator's container. */
 export function furnish(rootKey: Buffer): void {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
   execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', '/run']);

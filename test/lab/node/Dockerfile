@@ -1,4 +1,4 @@
-# A node of the lab: a Docker daemon of its own in a container.
+# A lab node is a container that runs its own Docker daemon.
 ARG BASE=debian:trixie-slim
 FROM ${BASE}
 RUN apt-get update \
@@ -7,5 +7,5 @@ RUN apt-get update \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* /usr/share/doc /usr/share/man /usr/share/locale
 COPY entrypoint.sh /usr/local/bin/lab-node
-# tini reaps what containerd leaves behind; dockerd as process 1 would collect zombies.
+# tini reaps orphaned processes, which would remain as zombies if dockerd were process 1.
 ENTRYPOINT ["tini", "--", "sh", "/usr/local/bin/lab-node"]

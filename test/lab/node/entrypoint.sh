@@ -17,11 +17,11 @@ if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
     > /sys/fs/cgroup/cgroup.subtree_control
   parent=/containers
 else
-  # cgroup v1: the machine's hierarchy is mounted, and /proc says where this container is in it.
+  # cgroup v1: the host's hierarchy is mounted, and /proc gives this container's path in it.
   parent="$(sed -n 's/^[0-9]*:freezer://p' /proc/self/cgroup)/containers"
 fi
 
-# The interface may come a moment after the process: the daemon cannot bind before it does.
+# The network interface may appear after this script starts, and the daemon needs it to bind.
 tries=0
 until ip -4 -o addr | grep -q " $LAB_ADDRESS/"; do
   tries=$((tries + 1))
@@ -29,12 +29,12 @@ until ip -4 -o addr | grep -q " $LAB_ADDRESS/"; do
   sleep 0.1
 done
 
-# The lab is closed: nobody answers at this address, so a name from outside fails at once. Swarm asks
-# for an image's registry before each start of a task, and would wait 20 seconds for an answer.
+# No DNS server listens at this address, so external lookups fail immediately. Otherwise Swarm,
+# which contacts the image's registry before starting each task, would wait 20 seconds.
 echo 'nameserver 127.0.0.1' > /etc/resolv.conf
 
-# --tls=false says that the open port is meant: without it, dockerd waits 15 seconds. The port is
-# reachable only over the lab's own bridge. --dns is for the containers, and closed likewise.
+# --tls=false confirms that the unencrypted port is intended, which avoids a 15-second delay. Only
+# the lab's bridge can reach the port. --dns makes external lookups fail in containers too.
 exec dockerd \
   -H unix:///var/run/docker.sock -H "tcp://$LAB_ADDRESS:2375" --tls=false \
   --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "$parent" \

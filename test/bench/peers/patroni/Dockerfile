@@ -1,4 +1,4 @@
-# Patroni and etcd as Debian has them, beside the PostgreSQL of the product image.
+# Adds Debian's Patroni and etcd packages to the product image.
 ARG BASE
 FROM ${BASE}
 USER root

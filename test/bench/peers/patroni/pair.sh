@@ -1,7 +1,6 @@
 #!/bin/bash
-# Three members of etcd and two of Patroni, each with its PostgreSQL, as Debian has them. Defaults of all, and
-# pg_rewind, without which a lost primary does not come back. Patroni is started again unless there is a file
-# lost1, or lost2.
+# Runs three etcd members and two Patroni members with default settings, plus pg_rewind so that a
+# failed primary can rejoin. Each Patroni is restarted unless its marker file (lost1 or lost2) exists.
 set -euo pipefail
 data=/var/lib/pgswarm/data
 export PGPASSWORD=$BENCH_PASSWORD
@@ -17,14 +16,14 @@ case ${1:-} in
     from=$(primary)
     exec patronictl -c $data/patroni1.yml switchover bench --leader "p$from" --candidate "p$((3 - from))" --force
     ;;
-  kill) # Patroni and PostgreSQL of the primary at once, as a lost node would.
+  kill) # Kill the primary's Patroni and PostgreSQL together, to simulate a node failure.
     n=$(primary)
     postmaster=$(head -n 1 "$data/p$n/postmaster.pid")
     touch "$data/lost$n"
     pkill -9 -f "patroni .*[p]atroni$n.yml"
     children=$(pgrep -P "$postmaster")
     kill -9 "$postmaster"
-    # Some of them end by themselves meanwhile.
+    # Some child processes may already have exited.
     # shellcheck disable=SC2086
     kill -9 $children 2> /dev/null || true
     exit

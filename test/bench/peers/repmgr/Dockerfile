@@ -1,4 +1,4 @@
-# repmgr as Debian has it, beside the PostgreSQL of the product image. It reaches the other server by SSH.
+# Adds Debian's repmgr package to the product image. repmgr needs SSH to reach the other server.
 ARG BASE
 FROM ${BASE}
 USER root

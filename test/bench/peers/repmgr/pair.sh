@@ -1,5 +1,5 @@
 #!/bin/bash
-# Two PostgreSQL servers under repmgr, with its defaults; one that was killed is cloned again.
+# Runs two PostgreSQL servers with repmgr's default settings. A killed server is cloned again.
 set -euo pipefail
 data=/var/lib/pgswarm/data
 bin=$(dirname "$(ls -d /usr/lib/postgresql/*/bin/postgres | tail -n 1)")
@@ -11,14 +11,14 @@ primary() { # 1 or 2
     [ "$(psql -h /tmp -p 543$n -U postgres -Atc 'select pg_is_in_recovery()' 2> /dev/null)" != f ] || echo $n
   done
 }
-# Begins to watch anew: one that has not noticed the last change yet would never answer the loss of a primary.
+# Restarts repmgrd, which would miss a primary failure if it had not yet noticed the last role change.
 daemon() {
   [ ! -e "$data/repmgrd$1.pid" ] || kill "$(cat "$data/repmgrd$1.pid")" 2> /dev/null || true
   while pgrep -f "repmgrd -f $data/repmgr$1.conf" > /dev/null; do sleep 0.1; done
   rm -f "$data/repmgrd$1.pid"
   repmgrd -f "$data/repmgr$1.conf" --pid-file "$data/repmgrd$1.pid" --daemonize >> "$data/repmgrd$1.log" 2>&1
 }
-clone() { # A standby, of a primary
+clone() { # Arguments: the standby's number and the primary's number.
   repmgr -f "$data/repmgr$1.conf" -h 127.0.0.1 -p "543$2" -U repmgr -d repmgr standby clone --fast-checkpoint
   echo "port = 543$1" > "$data/p$1/own.conf"
   pg_ctl -D "$data/p$1" -l "$data/p$1.log" -w start > /dev/null
@@ -30,12 +30,12 @@ case ${1:-} in
     for n in 1 2; do daemon $n; done
     exit
     ;;
-  kill) # repmgrd and PostgreSQL of the primary at once, as a lost node would.
+  kill) # Kill the primary's repmgrd and PostgreSQL together, to simulate a node failure.
     n=$(primary)
     postmaster=$(head -n 1 "$data/p$n/postmaster.pid")
     children=$(pgrep -P "$postmaster")
     kill -9 "$(cat "$data/repmgrd$n.pid")" "$postmaster"
-    # Some of them end by themselves meanwhile.
+    # Some child processes may already have exited.
     # shellcheck disable=SC2086
     kill -9 $children 2> /dev/null || true
     exit
