@@ -1,5 +1,5 @@
-# Two servers, and one address for every client: port 6432 of either node leads to the primary.
-# Two applications share them, each with a role and a database of its own; applications/stack.yaml runs them:
+# Two servers behind an endpoint: port 6432 on either node routes clients to the primary.
+# Two applications share the cluster, each with its own role and database. To deploy everything:
 #
 #   pgswarm apply -f examples/endpoint.yaml --wait
 #   pgswarm connect shop --as web --secret shop-web
@@ -20,15 +20,15 @@ spec:
     subnet: 10.0.204.0/24
   endpoint:
     port: 6432
-    # Leads to the standby.
+    # This port routes clients to the standby.
     readOnlyPort: 6433
-    # A client has a connection to PostgreSQL only during a transaction. Leave it out if your application
-    # uses LISTEN, SET or advisory locks of a session.
+    # Clients hold a server connection only during a transaction. Remove this setting if your
+    # application uses LISTEN, SET or session-level advisory locks.
     pooling: transaction
   roles:
     - { name: web, connectionLimit: 50 }
     - { name: billing, connectionLimit: 10 }
-    # Reads all data, and writes none.
+    # This role has read-only access to all data.
     - { name: reports, access: reader }
   databases:
     - { name: web, owner: web, extensions: [pgcrypto] }

@@ -1,6 +1,6 @@
-# Two servers on one node: to try pgswarm on a laptop. It survives no loss of the node.
+# Two servers on one node, for trying pgswarm on a laptop. This cannot survive a node failure.
 #
-# The node is the one that carries the label `pgswarm=here`. Set it once:
+# The servers run on the node with the label `pgswarm=here`. Add the label first:
 #
 #   docker node update --label-add pgswarm=here $(docker info --format '{{.Swarm.NodeID}}')
 #
@@ -15,6 +15,6 @@ spec:
     subnet: 10.0.202.0/24
   primary: pg1
   servers:
-    # One node, so two ports.
+    # Servers on the same node need different ports.
     - { name: pg1, node: { labels: { pgswarm: here } }, port: 5432 }
     - { name: pg2, node: { labels: { pgswarm: here } }, port: 5433 }

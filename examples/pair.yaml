@@ -1,4 +1,5 @@
 # Two servers on two nodes: the smallest cluster that survives the loss of a node.
+# This example takes no backups. For production, see production.yaml or run `pgswarm init NAME`.
 #
 #   pgswarm apply -f examples/pair.yaml
 #   pgswarm status orders
@@ -11,16 +12,16 @@ metadata:
 spec:
   postgres:
     version: 17
-    # As in postgresql.conf.
+    # Parameters have the same names and values as in postgresql.conf.
     parameters:
       shared_buffers: 128MB
       max_connections: 100
   network:
-    # Any private range that nothing else uses.
+    # Choose any unused private address range.
     subnet: 10.0.200.0/24
-  # To move the primary, write pg2 here and apply the file again.
+  # To switch over, change this to pg2 and apply the file again.
   primary: pg1
   servers:
-    # The hostnames are those that `docker node ls` shows.
+    # Use the host names shown by `docker node ls`.
     - { name: pg1, node: { hostname: n1 } }
     - { name: pg2, node: { hostname: n2 } }

@@ -1,8 +1,8 @@
-# A new cluster with the data that the cluster `orders` had at 17:14:59, a second before somebody
-# dropped a table. `orders` goes on beside it, or does not exist any more: all that is needed is the
-# archive volume of its server pg1, on the node of this cluster's primary. It is only read.
+# Point-in-time recovery of `orders` into a new cluster, to one second before a table was dropped.
+# `orders` may still be running or may have been deleted. The restore only reads the archive volume
+# of its server pg1, which must be on the same node as the new primary.
 #
-# docs/manual/restore-into-a-new-cluster.md
+# See docs/manual/restore-into-a-new-cluster.md
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata:
@@ -10,14 +10,14 @@ metadata:
 spec:
   postgres:
     version: 17
-    # As they are in what is restored; the role gets this cluster's own password.
+    # These names must match the source cluster. The owner gets a new password.
     database: app
     owner: app
   network:
     subnet: 10.0.203.0/24
   primary: pg1
   servers:
-    # The node of server pg1 of `orders`, where port 5432 is taken.
+    # Server pg1 of `orders` is also on n1 and already uses port 5432.
     - { name: pg1, node: { hostname: n1 }, port: 5442 }
     - { name: pg2, node: { hostname: n2 }, port: 5442 }
   bootstrap:

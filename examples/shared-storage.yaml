@@ -1,4 +1,4 @@
-# Three servers, and one set of data on storage that all of their nodes see.
+# Three servers that share one data directory, on storage that all their nodes can access.
 #
 #   pgswarm apply -f examples/shared-storage.yaml
 #
@@ -12,7 +12,7 @@ spec:
   network:
     subnet: 10.0.205.0/24
   sharedStorage:
-    # Mounted on every node; the user 999 may write there.
+    # This path must be mounted on every node and writable by UID 999.
     path: /mnt/databases
   primary: pg1
   servers:

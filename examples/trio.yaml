@@ -1,6 +1,6 @@
-# Three servers on three nodes, each way of choosing a node but the id, and its own database.
+# Three servers on three nodes, with a custom database name and client access rules.
 #
-# One node is chosen by a label, so that the file need not change when the machine does:
+# One node is selected by label, so you can replace the machine without editing this file:
 #
 #   docker node update --label-add rack=c n3
 #
@@ -16,8 +16,8 @@ spec:
     parameters:
       max_connections: 200
       log_min_duration_statement: 500ms
-    # Lines of pg_hba.conf, in this order, after pgswarm's own. Left out, every address may connect
-    # with a password. Connections through a published port may come from the node's address.
+    # These pg_hba.conf rules follow pgswarm's own. By default, any address may log in with a
+    # password. Connections through a published port may appear to come from the node's address.
     hba:
       - host ledger ledger all scram-sha-256
       - host all all all reject
@@ -25,12 +25,12 @@ spec:
     subnet: 10.0.201.0/24
   primary: pg1
   servers:
-    # Another cluster may have 5432 on these nodes: this one has 5440.
+    # Port 5440 avoids a conflict with any cluster that uses the default port, 5432.
     - { name: pg1, node: { hostname: n1 }, port: 5440 }
     - { name: pg2, node: { hostname: n2 }, port: 5440 }
     - { name: pg3, node: { labels: { rack: c } }, port: 5440 }
   switchover:
-    # A new primary may be this far behind when its turn comes,
+    # Refuse a switchover if the target lags by more than this.
     maxLag: 16MB
-    # and writes may be stopped this long; then the old primary goes on.
+    # Cancel the switchover and restart the old primary if write downtime exceeds this.
     timeout: 10s

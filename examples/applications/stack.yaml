@@ -1,5 +1,6 @@
-# Two applications that share the cluster of ../endpoint.yaml. Each reads its URI from a Docker secret, which
-# `pgswarm connect --secret` has made. psql stands for a real application here: it notes the time every 10 s.
+# Two applications that share the cluster in ../endpoint.yaml. Each reads its URI from a Docker
+# secret created by `pgswarm connect --secret`. As a stand-in for a real application, psql inserts
+# a row every 10 seconds.
 x-application: &application
   image: ${IMAGE:-postgres:17}
   networks: [shop]

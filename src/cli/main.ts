@@ -10,7 +10,7 @@ import { type CliPorts, type SwarmAccess } from './ports';
 import { buildProgram } from './program';
 
 /** Aliases for command names that users know from other tools. */
-const SYNONYMS: Readonly<Record<string, string>> = {
+const COMMAND_ALIASES: Readonly<Record<string, string>> = {
   list: 'status',
   ls: 'status',
   get: 'status',
@@ -19,35 +19,41 @@ const SYNONYMS: Readonly<Record<string, string>> = {
 };
 
 /** Runs one command and returns its exit code. `argv` excludes the program name. */
-export async function runCli(argv: readonly string[], ports = realPorts()): Promise<number> {
+export async function runCli(
+  argv: readonly string[],
+  ports = createDefaultPorts(),
+): Promise<number> {
   let code: number = DONE;
   const program = buildProgram(ports, (result) => {
     code = result;
   });
   try {
     if (argv.length === 0) program.outputHelp();
-    else await program.parseAsync(inOurWords(argv), { from: 'user' });
+    else await program.parseAsync(resolveCommandAlias(argv), { from: 'user' });
     return code;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? DONE : WRONG_USAGE;
-    return explain(error, ports);
+    return reportError(error, ports);
   }
 }
 
-function inOurWords([name = '', ...rest]: readonly string[]): string[] {
-  return [(Object.hasOwn(SYNONYMS, name) ? SYNONYMS[name] : undefined) ?? name, ...rest];
+function resolveCommandAlias([name = '', ...rest]: readonly string[]): string[] {
+  return [
+    (Object.hasOwn(COMMAND_ALIASES, name) ? COMMAND_ALIASES[name] : undefined) ?? name,
+    ...rest,
+  ];
 }
 
-function explain(error: unknown, { output }: CliPorts): ExitCode {
+function reportError(error: unknown, { output }: CliPorts): ExitCode {
   const text =
     process.env['PGSWARM_LOG_LEVEL'] === 'debug' && error instanceof Error ? error.stack : null;
   output.note(`${output.paint('bad', 'pgswarm:')} ${text ?? messageOf(error)}`);
   return FAILED;
 }
 
-function realPorts(): CliPorts {
+function createDefaultPorts(): CliPorts {
   let access: SwarmAccess | null = null;
-  const signal = interruption();
+  const signal = createInterruptSignal();
   return {
     output: standardOutput(),
     connect: () => (access ??= openSwarm()),
@@ -71,15 +77,15 @@ function userName(): string {
 }
 
 /** Grace period for a busy command after Ctrl-C. A sleeping command exits immediately. */
-const LEAVE_TIMEOUT_MS = 1_000;
+const EXIT_GRACE_MS = 1_000;
 /** The conventional shell exit code for SIGINT. */
-const INTERRUPTED = 130;
+const SIGINT_EXIT_CODE = 130;
 
-function interruption(): AbortSignal {
+function createInterruptSignal(): AbortSignal {
   const controller = new AbortController();
   process.once('SIGINT', () => {
     controller.abort();
-    setTimeout(() => process.exit(INTERRUPTED), LEAVE_TIMEOUT_MS).unref();
+    setTimeout(() => process.exit(SIGINT_EXIT_CODE), EXIT_GRACE_MS).unref();
   });
   return controller.signal;
 }
