@@ -1,9 +1,10 @@
 /** Tests that copying the open segment extends the recovery window and never shortens it. */
 import { randomBytes } from 'node:crypto';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import sinon from 'sinon';
 import { behindMs, unarchived, walEndOf } from '../../src/core/archive/behind';
 import { chooseBackup } from '../../src/core/archive/choose-backup';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
@@ -111,6 +112,40 @@ describe('the open segment', () => {
     expect(open.end).to.equal(null);
     await open.follow({ timeline: 1, lsn: at(7, 6000) });
     expect(await sizes()).to.deep.equal({ [SEVENTH]: 6000 });
+  });
+
+  const DAMAGE: Record<string, (path: string) => Promise<void>> = {
+    deleted: (path) => rm(path),
+    truncated: (path) => writeFile(path, ''),
+    extended: (path) => writeFile(path, Buffer.alloc(9000)),
+    overwritten: async (path) => {
+      await writeFile(path, Buffer.alloc(100));
+      await utimes(path, 1, 1);
+    },
+  };
+  for (const [name, damage] of Object.entries(DAMAGE)) {
+    for (const [load, end] of Object.entries({ idle: 100, busy: 5000 })) {
+      it(`is copied again after it was ${name} while the server is ${load}`, async () => {
+        const bytes = await written(SEVENTH);
+        const open = follower();
+        await open.follow({ timeline: 1, lsn: at(7, 100) });
+        await damage(open.copied!.path);
+        await open.follow({ timeline: 1, lsn: at(7, end) });
+        expect(await readFile(open.copied!.path)).to.deep.equal(bytes.subarray(0, end));
+      });
+    }
+  }
+
+  it('is not copied again while its checksum matches', async () => {
+    await written(SEVENTH);
+    const open = follower();
+    await open.follow({ timeline: 1, lsn: at(7, 100) });
+    const { ino } = await stat(open.copied!.path);
+    await open.follow({ timeline: 1, lsn: at(7, 200) });
+    const inTwoMinutes = performance.now() + 120_000;
+    const clock = sinon.stub(performance, 'now').returns(inTwoMinutes);
+    await open.follow({ timeline: 1, lsn: at(7, 300) }).finally(() => clock.restore());
+    expect(await stat(open.copied!.path)).to.include({ ino, size: 300 });
   });
 
   it('reports why copying failed', async () => {

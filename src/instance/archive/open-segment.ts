@@ -8,8 +8,18 @@
  * record, so a truncated copy is valid up to that point. The copy is deleted after the complete
  * segment has been archived.
  */
-import { mkdir, open, readdir, rename, rm, stat, type FileHandle } from 'node:fs/promises';
+import {
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  type FileHandle,
+} from 'node:fs/promises';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { ifMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { isNeedless, type WalEnd } from '../../core/archive/behind';
@@ -39,8 +49,14 @@ interface Copy {
   readonly name: string;
   readonly timeline: number;
   readonly bytes: number;
+  /** The CRC-32 and modification time after the last write, used to detect damage. */
+  readonly checksum: number;
+  readonly mtimeMs: number;
 }
 
+type Fingerprint = Pick<Copy, 'checksum' | 'mtimeMs'>;
+
+const VERIFY_EVERY_MS = 60_000;
 const OPEN = 'open';
 const NEW = '.new';
 const CHUNK_BYTES = 1024 * 1024;
@@ -51,6 +67,7 @@ export class OpenSegment {
   readonly #options: OpenSegmentOptions;
   #copy: Copy | null = null;
   #end: WalEnd | null = null;
+  #verifiedAtMs = performance.now();
 
   constructor(options: OpenSegmentOptions) {
     this.#options = options;
@@ -83,22 +100,31 @@ export class OpenSegment {
     const file = parseWalFile(name);
     if (file === null || store.has(file)) return;
     const before = this.#copy?.name === name ? this.#copy : null;
-    if (before !== null && before.bytes >= bytes) return;
     if (before === null && (await this.#mustWait(name, bytes))) return;
-    const copy = { name, timeline, bytes };
     try {
-      if (before !== null) await this.#append(name, before.bytes, bytes);
-      else {
-        await this.#begin(name, bytes);
+      if (before === null || !(await this.#isIntact(before))) {
+        const copy = { name, timeline, bytes, ...(await this.#begin(name, bytes)) };
         await this.#tidy(copy);
-      }
+        this.#copy = copy;
+      } else if (before.bytes < bytes) {
+        this.#copy = { name, timeline, bytes, ...(await this.#append(before, bytes)) };
+      } else return;
     } catch (error) {
       this.#copy = null;
       const attempted = `could not store open WAL segment ${name}`;
       throw explainVolumeTrouble(error, { attempted, archive: store.directory });
     }
-    this.#copy = copy;
     this.#end = end;
+  }
+
+  /** Appending to a damaged copy would report WAL as archived that recovery cannot reach. */
+  async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
+    const path = join(openFolder(this.#options.store.directory), name);
+    const found = await stat(path).catch(ifMissing(null));
+    if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
+    if (performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
+    this.#verifiedAtMs = performance.now();
+    return crc32(await readFile(path)) === checksum;
   }
 
   /**
@@ -113,7 +139,7 @@ export class OpenSegment {
     return known !== null && known.size > bytes;
   }
 
-  async #begin(name: string, bytes: number): Promise<void> {
+  async #begin(name: string, bytes: number): Promise<Fingerprint> {
     const folder = openFolder(this.#options.store.directory);
     // Not recursive: an archive directory that has disappeared must not be recreated.
     await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
@@ -121,28 +147,31 @@ export class OpenSegment {
     });
     const temporary = join(folder, `${name}${NEW}`);
     await rm(temporary, { force: true });
-    await this.#copyInto(temporary, 'wx', { name, from: 0, to: bytes });
+    const fingerprint = await this.#copyInto(temporary, 'wx', { name, from: 0, to: bytes });
     await rename(temporary, join(folder, name));
     await syncDirectory(folder);
     await syncDirectory(this.#options.store.directory);
+    return fingerprint;
   }
 
-  async #append(name: string, from: number, to: number): Promise<void> {
+  async #append({ name, bytes: from, checksum }: Copy, to: number): Promise<Fingerprint> {
     const path = join(openFolder(this.#options.store.directory), name);
-    await this.#copyInto(path, 'r+', { name, from, to });
+    return await this.#copyInto(path, 'r+', { name, from, to }, checksum);
   }
 
   async #copyInto(
     path: string,
     flags: 'wx' | 'r+',
     range: { readonly name: string; readonly from: number; readonly to: number },
-  ): Promise<void> {
+    checksumBefore = 0,
+  ): Promise<Fingerprint> {
     const source = await openWal(join(this.#options.walDirectory, range.name));
     try {
       const target = await open(path, flags, 0o600);
       try {
-        await copyRange(source, target, range);
+        const checksum = await copyRange(source, target, range, checksumBefore);
         await target.sync();
+        return { checksum, mtimeMs: (await target.stat()).mtimeMs };
       } finally {
         await target.close();
       }
@@ -173,11 +202,14 @@ async function openWal(path: string): Promise<FileHandle> {
   }
 }
 
+/** Returns the CRC-32 of the target up to the end of the range. */
 async function copyRange(
   source: FileHandle,
   target: FileHandle,
   { from, to, name }: { readonly from: number; readonly to: number; readonly name: string },
-): Promise<void> {
+  checksumBefore = 0,
+): Promise<number> {
+  let checksum = checksumBefore;
   const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, to - from));
   for (let at = from; at < to;) {
     const { bytesRead } = await source.read(chunk, 0, Math.min(chunk.length, to - at), at);
@@ -186,8 +218,10 @@ async function copyRange(
     for (let done = 0; done < bytesRead;) {
       done += (await target.write(chunk, done, bytesRead - done, at + done)).bytesWritten;
     }
+    checksum = crc32(chunk.subarray(0, bytesRead), checksum);
     at += bytesRead;
   }
+  return checksum;
 }
 
 /** A partial copy of a segment that has not been archived in full. */
