@@ -1,7 +1,7 @@
 /** The backup workers of two servers, with real files and the real peer protocol. */
 import childProcess from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -239,6 +239,43 @@ describe('backup workers', () => {
       own.wake('backup-verification');
       await until(() => expect(own.failures).to.deep.equal([]));
       expect([own.ids, rows()]).to.deep.equal([['a'], ['row 0', 'row 1']]);
+    });
+
+    const age = (path: string, days: number): void => {
+      const time = new Date(Date.now() - days * 24 * 3_600_000);
+      utimesSync(peer.path(`a/${path}`), time, time);
+    };
+    const scrub = () => peer.worker('backup-scrub').run({ signal, progress: () => undefined });
+    const overwrite = (): void => writeFileSync(peer.path('a/data/1'), 'wrong');
+
+    it('find a missing file in a backup that is never read', async () => {
+      rmSync(peer.path('a/data/1'));
+      await scrub();
+      await until(() => expect(damage(peer)).to.equal('damaged: data/1 is missing'));
+    });
+
+    for (const [name, backupAge, fileAge] of [
+      ['a file that was overwritten after the backup', 2, 1],
+      ['silent corruption after 30 days', 31, 32],
+    ] as const) {
+      it(`find ${name}`, async () => {
+        overwrite();
+        age('data/0', 40);
+        age('data/1', fileAge);
+        age('backup.json', backupAge);
+        await scrub();
+        await until(() => expect(damage(peer)).to.equal(MISMATCH));
+      });
+    }
+
+    it('do not read a new or recently verified backup again', async () => {
+      const suspect = sinon.spy(peer.backups, 'suspect');
+      await scrub();
+      age('backup.json', 31);
+      await peer.backups.ensureIntact('a', signal);
+      age('data/1', -1);
+      await scrub();
+      expect(suspect.args).to.deep.equal([]);
     });
 
     for (const path of ['data', 'data/0', 'files.json']) {

@@ -22,6 +22,7 @@ import { BackupIntegrity } from './integrity';
 import { Loads } from './loads';
 import { PeerBackups, type BackupSources } from './peer-backups';
 import { Retention, type Guidance, type WalBeside } from '../retention/retention';
+import { scrubBackups } from './scrub';
 import { takeOrFull } from './take-or-full';
 import { verifyBackup } from './verify';
 
@@ -46,7 +47,7 @@ interface Opened {
 
 type Workers = Readonly<
   Record<
-    'catalogue' | 'discovery' | 'retention' | 'copy' | 'verification' | 'repair',
+    'catalogue' | 'discovery' | 'retention' | 'copy' | 'verification' | 'repair' | 'scrub',
     AwaitableWorker
   >
 >;
@@ -81,6 +82,7 @@ export class Backups {
   readonly #listings = { started: 0, published: 0 };
   /** The explanation of the retention decision, by backup ID. */
   #words: ReadonlyMap<string, string> = new Map();
+  #scrubDueAtMs = 0;
   readonly #retention: Retention;
   readonly #workers: Workers;
   readonly #closed = new AbortController();
@@ -297,6 +299,13 @@ export class Backups {
         async (run) => await (await this.#open()).integrity.run(run),
         () => !this.#options.wal.isPaused,
       ),
+      scrub: new AwaitableWorker(this.#options.supervisor, {
+        name: 'backup-scrub',
+        intervalMs: INTERVAL_MS,
+        isEnabled: () => this.#systemIdentifier !== null && !this.#options.wal.isPaused,
+        isDue: () => performance.now() >= this.#scrubDueAtMs,
+        run: (run) => this.#scrub(run),
+      }),
       repair: start(
         'backup-repair',
         async (run) => await (await this.#open()).peerBackups.repair(this.#others, run),
@@ -310,6 +319,12 @@ export class Backups {
     if (broken === undefined) return;
     const message = `could not read backup ${broken.id}: ${broken.problem}. Retention is suspended until you repair or remove its folder on the archive volume`;
     throw new OperatingError('refused', 'BackupBroken', message);
+  }
+
+  async #scrub(run: WorkerRun): Promise<void> {
+    const onSuspect = (id: string): void => this.suspect(id);
+    const pauseMs = await scrubBackups({ ...(await this.#open()), onSuspect }, run);
+    this.#scrubDueAtMs = performance.now() + pauseMs;
   }
 
   async #discover(run: WorkerRun): Promise<void> {

@@ -9,6 +9,7 @@
  *         configuration/   settings and pg_hba.conf, readable without unpacking the backup
  *         unverified       present until the server that took the backup has verified it
  *         verified.json    result of the last verification
+ *         checked          its modification time is that of the last matching comparison
  *         suspect          present while a comparison with the checksums is pending
  *         damaged.json     present while the copy does not match its checksums
  *       incoming/          backups that are being written or deleted

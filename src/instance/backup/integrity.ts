@@ -1,17 +1,20 @@
 /** Confirms suspected damage to local backup copies by their checksums, and records it. */
-import { rm } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
 import { describeDamage, isCorrupt, successorsOf } from '../../core/backup/damage';
 import { summaryOf } from '../../core/backup/task';
 import { messageOf, OperatingError } from '../../core/errors';
 import { type WorkerRun } from '../workers/worker';
-import { type BackupCatalogue } from './catalogue';
+import { DESCRIPTION, type BackupCatalogue } from './catalogue';
 import { findMismatch } from './checksums';
 
 /** A marker in the backup's folder, so that a pending check survives a restart. */
 const SUSPECT = 'suspect';
+/** An empty file whose modification time is that of the last successful check. */
+const CHECKED = 'checked';
 /** A damaged copy is checked again, because the I/O error may be gone or the file restored. */
 const RECHECK_AFTER_MS = 24 * 3_600_000;
 
@@ -20,6 +23,8 @@ export class BackupIntegrity {
   readonly #log: Log;
   readonly #onChange: () => Promise<unknown>;
   readonly #suspects = new Set<string>();
+  /** The times of successful checks that could not be recorded on the volume, by backup ID. */
+  readonly #unsavedChecks = new Map<string, number>();
   readonly #damagedAtMs = new Map<string, number>();
   /**
    * When retention first tried to delete each backup. Its replacement must pass verification after
@@ -38,6 +43,14 @@ export class BackupIntegrity {
     if (this.#suspects.has(id)) return;
     this.#suspects.add(id);
     await writeDurably(this.#marker(id), '').catch((error: unknown) => this.#warn(id, error));
+  }
+
+  /** Returns the wall-clock time at which the copy was created or last matched its checksums. */
+  async lastVerifiedAtMs(id: string): Promise<number> {
+    const folder = this.#catalogue.folderOf(id);
+    const checked = await stat(join(folder, CHECKED)).catch(ifMissing(null));
+    const { mtimeMs } = checked ?? (await stat(join(folder, DESCRIPTION)));
+    return this.#unsavedChecks.get(id) ?? mtimeMs;
   }
 
   /** Checks the suspected copies. Throws for as long as any copy is damaged. */
@@ -128,13 +141,18 @@ export class BackupIntegrity {
   }
 
   async #record(id: string, mismatch: string | null): Promise<void> {
-    if (mismatch === null) await this.#catalogue.noteIntact(id);
-    else {
+    if (mismatch === null) {
+      this.#unsavedChecks.set(id, Date.now());
+      await this.#catalogue.noteIntact(id);
+    } else {
       this.#log.error('The local copy of a backup is damaged', { id, cause: mismatch });
       this.#damagedAtMs.set(id, performance.now());
       await this.#catalogue.noteDamage(id, mismatch);
     }
     await rm(this.#marker(id), { force: true });
+    if (mismatch !== null) return;
+    await writeDurably(join(this.#catalogue.folderOf(id), CHECKED), '');
+    this.#unsavedChecks.delete(id);
   }
 
   /**

@@ -1,0 +1,65 @@
+/**
+ * Selects the backups whose checksums must be verified: those with a missing or modified file, and
+ * those that have not been verified for a long time. The selection itself reads no file contents.
+ */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ifMissing } from '../../adapters/files/missing';
+import { isCorrupt } from '../../core/backup/damage';
+import { type WorkerRun } from '../workers/worker';
+import { type BackupCatalogue } from './catalogue';
+import { type BackupIntegrity } from './integrity';
+
+/** The detection times stated in the manual depend on these intervals. */
+const PAUSE_PER_FILE_MS = 10;
+const VERIFY_EVERY_MS = 30 * 24 * 3_600_000;
+
+export interface ScrubOptions {
+  readonly catalogue: BackupCatalogue;
+  readonly integrity: Pick<BackupIntegrity, 'lastVerifiedAtMs'>;
+  readonly onSuspect: (id: string) => void;
+}
+
+/** Checks every backup once. Returns the pause before the next pass, which limits the average load. */
+export async function scrubBackups(options: ScrubOptions, run: WorkerRun): Promise<number> {
+  const { catalogue, onSuspect } = options;
+  let files = 0;
+  const progress = (): void => {
+    files += 1;
+    run.progress();
+  };
+  for (const backup of (await catalogue.list()).backups) {
+    if (isCorrupt(backup)) continue;
+    // The verification encounters the same error, and reports it as damage or as a failure.
+    const isSuspect = await needsVerification(backup.id, options, { ...run, progress }).catch(
+      () => true,
+    );
+    run.signal.throwIfAborted();
+    // Retention may have removed the backup in the meantime.
+    if (isSuspect && (await catalogue.ids()).includes(backup.id)) onSuspect(backup.id);
+  }
+  return files * PAUSE_PER_FILE_MS;
+}
+
+async function needsVerification(
+  id: string,
+  { catalogue, integrity }: ScrubOptions,
+  { signal, progress }: WorkerRun,
+): Promise<boolean> {
+  const verifiedAtMs = await integrity.lastVerifiedAtMs(id);
+  if (Date.now() - verifiedAtMs > VERIFY_EVERY_MS) return true;
+  const { directories, files } = await catalogue.listOf(id);
+  const attributes = async (path: string) => {
+    signal.throwIfAborted();
+    progress();
+    return await stat(join(catalogue.folderOf(id), path)).catch(ifMissing(null));
+  };
+  for (const path of directories) if ((await attributes(path)) === null) return true;
+  for (const { path, bytes } of files) {
+    const found = await attributes(path);
+    if (found?.size !== bytes) return true;
+    // A time in the future is ignored, because it would cause a verification on every pass.
+    if (found.mtimeMs > verifiedAtMs && found.mtimeMs <= Date.now()) return true;
+  }
+  return false;
+}
