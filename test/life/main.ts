@@ -1,6 +1,8 @@
 /** `npm run life`: lives of real clusters, each from a seed. */
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { loadavg } from 'node:os';
 import { join, resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { keptPlace } from './kept';
 import { live, type Course, type Outcome } from './live';
@@ -12,11 +14,13 @@ const repository = resolve(__dirname, '../..');
 const FOLDER = join(repository, '.build/life');
 /** Each takes as long as a life. */
 const ATTEMPTS = 15;
+const LOAD_POLL_MS = 30_000;
 
 const OPTIONS = {
   seed: { type: 'string' },
   lives: { type: 'string', default: '1' },
   jobs: { type: 'string', default: '1' },
+  'max-load': { type: 'string', default: 'Infinity' },
   minutes: { type: 'string', default: 'Infinity' },
   length: { type: 'string', default: '10' },
   steps: { type: 'string' },
@@ -44,6 +48,10 @@ async function main(): Promise<number> {
   const isLate = (): boolean => performance.now() - beganMs > Number(values.minutes) * 60_000;
   const work = async (): Promise<void> => {
     for (const course of left) {
+      while (loadavg()[0]! > Number(values['max-load']) && !isLate()) {
+        // The random delay keeps waiting jobs from starting together.
+        await pause(Math.random() * LOAD_POLL_MS);
+      }
       if (isLate()) return;
       outcomes.push(await liveAndTell(course, farm));
     }
