@@ -189,7 +189,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await goesOn();
 
     await apply({ late: 'applyDelay: 1h' });
-    await pg3Is('streaming, delayed by 1h');
+    await pg3Is('streaming, delayed by 1h on purpose');
     await eventually(async () =>
       expect(await onPg3('show recovery_min_apply_delay')).to.equal('1h'),
     );

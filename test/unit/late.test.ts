@@ -184,9 +184,9 @@ describe('a delayed standby', () => {
   });
 
   it('shows its delay in the status', () => {
-    expect(stateOf(trio(DELAYED))).to.equal('streaming, delayed by 1h');
+    expect(stateOf(trio(DELAYED))).to.equal('streaming, delayed by 1h on purpose');
     expect(stateOf(unstreamed(trio(SHIPPED)))).to.equal('from the archive');
-    expect(stateOf(unstreamed(trio(BOTH)))).to.equal('from the archive, delayed by 1h');
+    expect(stateOf(unstreamed(trio(BOTH)))).to.equal('from the archive, delayed by 1h on purpose');
   });
 
   it('is not promoted if it accepts no connections', () => {

@@ -56,9 +56,9 @@ export function isKeepingUp({ name, spec, asStandby }: ServerView, view: View): 
   return view.nowMs - sinceMs <= spec.late.applyDelayMs + SHIPPING_MAX_MS;
 }
 
-/** Returns status text, such as `from the archive, delayed by 1h`. */
+/** Returns the `state` of a server. Scripts compare this JSON value, so its wording must not change. */
 export function describeFeed({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;
-  return delayMs === 0 ? feed : `${feed}, delayed by ${formatDuration(delayMs)}`;
+  return delayMs === 0 ? feed : `${feed}, delayed by ${formatDuration(delayMs)} on purpose`;
 }
